@@ -67,6 +67,25 @@ export interface Job {
     sequence?: string;
     uniqueKey?: string;
     replacedByJobId?: string;
+    waits?: WaitRecord[];
+    wakeUpPending?: boolean;
+}
+export interface Wait {
+    name: string;
+    jobIds: string[];
+    batchIds: string[];
+    timeout?: string;
+}
+export interface WaitRecord {
+    name?: string;
+    jobIds?: string[];
+    batchIds?: string[];
+    result?: string;
+    startTime?: string;
+    timeoutTime?: string;
+    succeeded?: string;
+    failed?: string;
+    unfinished?: string;
 }
 export interface Attempt {
     number?: number;
@@ -107,6 +126,7 @@ export interface Lease extends LeaseRef {
     tenantSlotsMax?: number;
     reportUsageEvery?: Record<string, number>;
     sequence?: string;
+    waits?: WaitRecord[];
 }
 export interface Outcome extends LeaseRef {
     checkpoint?: Payload;
@@ -122,6 +142,7 @@ export interface Outcome extends LeaseRef {
     release?: {
         delay?: string;
     };
+    wait?: Wait;
     progress?: {
         fraction: number;
         text: string;

@@ -1,9 +1,10 @@
 import { type Lease, type Outcome } from "./api";
 import { Checkpoints } from "./checkpoints";
+import type { Family } from "./fan-out";
 import { type JobClass, type JobSpec } from "./job";
 import { type Logger } from "./log";
 import { type ToSession } from "./messages";
-import type { Handler, Step, StopReason, Task } from "./task";
+import type { Children, Handler, Step, StopReason, Task, Waited, WaitOptions } from "./task";
 export declare class Attempt implements Task {
     #private;
     readonly id: string;
@@ -29,6 +30,8 @@ export declare class Attempt implements Task {
     abandoned: boolean;
     draining: boolean;
     checkpoints?: Checkpoints;
+    /** The runner sets it before the handler starts. */
+    family: Family;
     constructor(lease: Lease, send: (message: ToSession) => void, warn: (message: string) => void);
     get signal(): AbortSignal;
     get leaseKey(): string;
@@ -43,6 +46,8 @@ export declare class Attempt implements Task {
     readonly checkpoint: (state: unknown) => Promise<void>;
     readonly shouldYield: () => boolean;
     readonly iterate: <C>(first: C, step: Step<C>) => Promise<void>;
+    readonly waitFor: (name: string, children: Children, options?: {}) => Promise<Waited>;
+    readonly wait: (name: string, options?: WaitOptions) => Waited;
     get lastCheckpoint(): unknown;
     stop(reason: StopReason): void;
     /** Never rejects. A result counts even after a stop: the work is done. */

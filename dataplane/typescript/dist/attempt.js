@@ -36,6 +36,7 @@ const messages_1 = require("./messages");
 const task_1 = require("./task");
 const timers_1 = require("./timers");
 const unfinished_1 = require("./unfinished");
+const waits_1 = require("./waits");
 const wire = __importStar(require("./wire"));
 /** How many milliseconds of usage share one message to the thread that extends leases. */
 const USAGE_DELAY = 200;
@@ -69,10 +70,13 @@ class Attempt {
     abandoned = false;
     draining = false;
     checkpoints; // made on demand: most jobs have none
+    /** The runner sets it before the handler starts. */
+    family;
     #lease;
     #send;
     #warn;
     #controller; // made on demand: it costs more than a short job
+    #waits; // made on demand: most jobs have none
     #stopped;
     #used;
     #logger;
@@ -204,6 +208,11 @@ class Attempt {
                 throw new task_1.Yield();
         }
     };
+    waitFor = (name, children, options = {}) => this.#ownWaits().waitFor(name, children, options, this.signal);
+    wait = (name, options) => this.#ownWaits().wait(name, options);
+    #ownWaits() {
+        return (this.#waits ??= new waits_1.Waits(this.#lease, this.family));
+    }
     get lastCheckpoint() {
         return wire.decodePayload(this.#lease.checkpoint);
     }
@@ -230,6 +239,7 @@ class Attempt {
                 verdict = failure("the handler threw a value that cannot be read");
             }
         }
+        this.#waits?.close();
         if (this.#logged && !this.#reportsLog(verdict)) {
             this.#send({ type: "logged", key: (0, api_1.leaseKey)(this.#lease) });
         }
@@ -238,12 +248,14 @@ class Attempt {
         return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
     }
     /** A handler that ended as it chose to sends its log only on request. */
-    #reportsLog({ failure, release }) {
+    #reportsLog({ failure, release, wait }) {
         const wanted = this.#keepsLog || "fairlead.keep-log" in this.labels;
-        return wanted || !!failure || !!(release && this.#stopped);
+        return wanted || !!failure || !!((release || wait) && this.#stopped);
     }
     #threw(error) {
         const control = (0, causes_1.findControl)(error);
+        if (control instanceof task_1.Waiting)
+            return control.verdict;
         if (control instanceof task_1.Snooze || control instanceof task_1.RetryAfter) {
             const delay = wire.encodeDuration("delay", control.delay);
             if (control instanceof task_1.Snooze)
@@ -266,6 +278,14 @@ class Attempt {
         return this.#stopped ? { release: {} } : failure((0, causes_1.describe)(error));
     }
     #returned(value) {
+        // The job must not succeed as if its children had finished.
+        if (this.#waits?.ending)
+            return this.#waits.ending.verdict;
+        for (const { name } of this.#waits?.unsettled ?? []) {
+            const why = `the handler returned before waitFor("${name}") had settled: await it`;
+            this.error = new Error(why);
+            return failure(why, { fatal: true });
+        }
         try {
             const result = this.#encodeResult(value);
             const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");

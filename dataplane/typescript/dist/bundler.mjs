@@ -19,6 +19,7 @@ __export(src_exports, {
   Schedule: () => Schedule,
   Snooze: () => Snooze,
   Stopped: () => Stopped,
+  Waiting: () => Waiting,
   Worker: () => Worker,
   WorkerStuck: () => WorkerStuck,
   Yield: () => Yield,
@@ -628,6 +629,19 @@ function decodeAttempt(attempt) {
     logDropped: attempt.logDropped ?? false
   };
 }
+function decodeWait(record) {
+  return {
+    name: record.name ?? "",
+    jobIds: record.jobIds ?? [],
+    batchIds: record.batchIds ?? [],
+    result: decodeEnum("WAIT_RESULT_", record.result ?? "WAIT_RESULT_PENDING"),
+    startTime: decodeTime(record.startTime),
+    timeoutTime: decodeTime(record.timeoutTime),
+    succeeded: Number(record.succeeded ?? 0),
+    failed: Number(record.failed ?? 0),
+    unfinished: Number(record.unfinished ?? 0)
+  };
+}
 function decodeJob(job) {
   return {
     id: job.id,
@@ -650,7 +664,9 @@ function decodeJob(job) {
     attempts: (job.attempts ?? []).map(decodeAttempt),
     sequence: job.sequence ?? "",
     uniqueKey: job.uniqueKey ?? "",
-    replacedById: job.replacedByJobId ?? ""
+    replacedById: job.replacedByJobId ?? "",
+    waits: (job.waits ?? []).map(decodeWait),
+    wakeUpPending: job.wakeUpPending ?? false
   };
 }
 
@@ -1133,7 +1149,7 @@ function afterRejection() {
 }
 var Submission = class {
   /** `failed` has the order keys of the call's jobs that were not accepted. */
-  constructor(specs, size, { signal, traceparent }, failed2, progress) {
+  constructor(specs, size, { signal, traceparent, stopsAtLimit = false }, failed2, progress) {
     this.size = size;
     this.failed = failed2;
     this.progress = progress;
@@ -1141,6 +1157,7 @@ var Submission = class {
     const began = performance2.now();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
+    this.#stopsAtLimit = stopsAtLimit;
     this.pending = specs.map((spec, index) => {
       const { key, fields, order, traceparent: own } = spec;
       const parentId = parentOf(spec);
@@ -1168,6 +1185,7 @@ var Submission = class {
   signal;
   /** The verdicts of asynchronous schemas on the payloads, if there are any. */
   invalid;
+  #stopsAtLimit;
   #resendSize = Infinity;
   #resolve;
   /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
@@ -1247,6 +1265,10 @@ var Submission = class {
       job.inDoubtUntil ??= this.until;
     } else if (provesAbsence(error)) {
       job.inDoubtUntil = void 0;
+    }
+    if (this.#stopsAtLimit && error.limit) {
+      this.gaveUp = error;
+      return false;
     }
     const worth = worthRetrying(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now2);
     if (!job.order)
@@ -1552,8 +1574,8 @@ var Waiter = class {
     const checking = setInterval(check2, ABANDON_CHECK);
     this.#count(tenant, 1);
     try {
-      const ids = [...new Set(waits.map((wait) => wait.id))];
-      const ended = await this.#poll(tenant, poll.signal, (...call) => this.#ask(ids, ...call));
+      const ids2 = [...new Set(waits.map((wait) => wait.id))];
+      const ended = await this.#poll(tenant, poll.signal, (...call) => this.#ask(ids2, ...call));
       const rest2 = [];
       for (const wait of waits) {
         const end = ended.get(wait.id);
@@ -1602,14 +1624,14 @@ var Waiter = class {
       }
     }
   }
-  async #ask(ids, timeout, options) {
+  async #ask(ids2, timeout, options) {
     const ended = /* @__PURE__ */ new Map();
-    if (ids.length === 1) {
-      const body2 = JSON.stringify({ jobId: ids[0], timeout });
+    if (ids2.length === 1) {
+      const body2 = JSON.stringify({ jobId: ids2[0], timeout });
       const { job, done } = await this.transport.post("JobService/WaitJob", body2, options);
-      return done ? ended.set(ids[0], { ...job, payload: void 0 }) : ended;
+      return done ? ended.set(ids2[0], { ...job, payload: void 0 }) : ended;
     }
-    const body = JSON.stringify({ jobIds: ids, timeout });
+    const body = JSON.stringify({ jobIds: ids2, timeout });
     const answer = await this.transport.post("JobService/WaitJobs", body, options);
     for (const job of answer.jobs ?? [])
       ended.set(job.id, job);
@@ -1623,6 +1645,7 @@ var Waiter = class {
 };
 
 // src/channel.ts
+var RETRY_FOR_DEFAULT = 3e4;
 var TIMEOUT_MAX = 2 ** 31 - 1;
 var Channel = class {
   constructor(endpoint, retryFor, tracing) {
@@ -2021,15 +2044,15 @@ var Tracing = class {
       const context = this.#under(this.api.context.active(), parent);
       const about = tenant ? { "fairlead.tenant": tenant } : {};
       const span = this.#start("send", operation2, context, about);
-      const end = (ids, error) => {
-        const count2 = { "messaging.batch.message_count": ids.length };
-        span.setAttributes(operation2 ? identify(ids[0]) : count2);
+      const end = (ids2, error) => {
+        const count2 = { "messaging.batch.message_count": ids2.length };
+        span.setAttributes(operation2 ? identify(ids2[0]) : count2);
         if (error)
           fail(span, error, String(error));
         span.end();
       };
       const traceparent = format(span.spanContext());
-      return { traceparent, end: (ids, error) => safely(() => end(ids, error)) };
+      return { traceparent, end: (ids2, error) => safely(() => end(ids2, error)) };
     });
   }
   /** Runs an attempt in a span below its submission's span. */
@@ -2054,8 +2077,8 @@ var Tracing = class {
     }));
     const outcome = await runOnce();
     safely(() => {
-      const { success, failure: failure2 } = outcome;
-      const verdict = success ? "success" : failure2 ? "failure" : "release";
+      const { success, failure: failure2, wait } = outcome;
+      const verdict = success ? "success" : failure2 ? "failure" : wait ? "wait" : "release";
       span.setAttributes({ "fairlead.outcome": verdict });
       if (failure2)
         fail(span, task.error, failure2.error);
@@ -2107,7 +2130,7 @@ var Client = class {
       return;
     }
     checkOptions("a client", options, OPTIONS4);
-    const retryFor = inRange("retryFor", options.retryFor ?? 3e4, 0, RETRY_FOR_MAX);
+    const retryFor = inRange("retryFor", options.retryFor ?? RETRY_FOR_DEFAULT, 0, RETRY_FOR_MAX);
     const endpoint = resolve("application", options);
     this.#channel = new Channel(endpoint, retryFor, findTracing(options.openTelemetry));
     this.#tenant ||= process.env.FAIRLEAD_TENANT || endpoint.tenant;
@@ -2302,7 +2325,10 @@ var Job = class {
     const { job } = await this.#channel.call(this.#tenant, "JobService/GetJob", request2, rest2);
     return decodeJob(job);
   }
-  /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+  /**
+   * Wakes the job: ends its delay, backoff, snooze or wait for a wake-up. Resolves with false if it
+   * was in none of these. An early wake-up ends the job's next wait for one.
+   */
   async runNow(options) {
     return (await this.#call("JobService/RunJobNow", options)).changed ?? false;
   }
@@ -2400,6 +2426,16 @@ var Stopped = class extends Error {
 var Yield = class extends Error {
   name = "Yield";
 };
+var Waiting = class extends Error {
+  name = "Waiting";
+  /** @internal */
+  verdict;
+  /** @internal */
+  constructor(verdict) {
+    super(`the job waits for ${verdict.wait ? `"${verdict.wait.name}"` : "capacity"}`);
+    this.verdict = verdict;
+  }
+};
 var Fatal = class extends Error {
   name = "Fatal";
 };
@@ -2424,6 +2460,7 @@ var DELAY_MAX3 = 365 * 24 * 36e5;
 var bounded = (delay) => Math.min(Math.max(1, milliseconds("delay", delay)), DELAY_MAX3);
 brand(Stopped, "Stopped");
 brand(Yield, "Yield");
+brand(Waiting, "Waiting");
 brand(Fatal, "Fatal");
 brand(RetryAfter, "RetryAfter", ({ delay }) => Number.isFinite(delay));
 brand(Snooze, "Snooze", ({ delay }) => Number.isFinite(delay));
@@ -2455,7 +2492,7 @@ function wrapped(error) {
   return [error?.cause, ...group, ...suppressed].filter((inner) => inner != null);
 }
 function findControl(error, seen = /* @__PURE__ */ new Map()) {
-  if ([Fatal, RetryAfter, Snooze, Yield].some((kind) => error instanceof kind)) {
+  if ([Fatal, RetryAfter, Snooze, Waiting, Yield].some((kind) => error instanceof kind)) {
     return error;
   }
   if (seen.has(error))
@@ -2778,6 +2815,316 @@ function failed(error) {
 }
 var unfinished = (what, remedy) => badField("result", `holds unfinished work (${what}): ${remedy}`);
 
+// src/fan-out.ts
+import { createHash } from "node:crypto";
+var [HELD_MAX, HELD_BYTES] = [2e3, 4 << 20];
+var BATCH_RETENTION = "60s";
+var [CAPACITY_DELAY_MIN, CAPACITY_DELAY_MAX] = [1e3, 6e4];
+var CHILDREN_PER_TURN = 500;
+var FanOut = class {
+  constructor(parent, name, batchId, family, signal) {
+    this.parent = parent;
+    this.name = name;
+    this.batchId = batchId;
+    this.family = family;
+    this.signal = signal;
+  }
+  /** How many equal children there were. */
+  #seen = /* @__PURE__ */ new Map();
+  #held = [];
+  #heldBytes = 0;
+  /** Rejects with Waiting if the parent must snooze. */
+  async run(children) {
+    const { parent, batchId, signal } = this;
+    const channel = this.family.connect?.();
+    const batch = { batchId, class: parent.class, retention: BATCH_RETENTION };
+    await channel?.call(parent.tenant, "BatchService/CreateBatch", batch, { signal }).catch((error) => this.#reject(failedCall(error)));
+    const jobs = await children();
+    if (!(Symbol.iterator in Object(jobs) || Symbol.asyncIterator in Object(jobs))) {
+      throw badField("children", "returned no jobs: return an array or a generator");
+    }
+    for await (const job of jobs) {
+      signal.throwIfAborted();
+      const count2 = this.#hold(job);
+      if (count2 >= HELD_MAX || this.#heldBytes >= HELD_BYTES)
+        await this.#flush(channel);
+      else if (count2 % CHILDREN_PER_TURN === 0)
+        await nextTurn();
+    }
+    await this.#flush(channel);
+  }
+  /** Adds a child, and returns how many are held. */
+  #hold(own) {
+    const message = JSON.parse(`{${checkedSpec(own).fields}}`);
+    if (message.batchId) {
+      const remedy = "leave it out, because the children of a wait have their own batch";
+      throw badField("job.batchId", `is "${message.batchId}": ${remedy}`);
+    }
+    const key = own.key || this.#deriveKey(message);
+    const jobClass = message.class ?? this.parent.class;
+    const job = withFields(own, { idempotencyKey: key, batchId: this.batchId, class: jobClass });
+    this.#heldBytes += job.fields.length;
+    return this.#held.push({ job: { ...job, key, parent: this.parent.jobId }, derived: !own.key });
+  }
+  /**
+   * Returns an idempotency key that does not depend on the order of the children. A job's runs may
+   * span a deployment, so the derivation must not change.
+   */
+  #deriveKey({ operation: operation2, payload }) {
+    const text2 = `${this.batchId}
+${operation2}
+${payload?.json ?? payload?.data ?? ""}`;
+    const digest = createHash("sha256").update(text2).digest("hex").slice(0, 32);
+    const count2 = (this.#seen.get(digest) ?? 0) + 1;
+    this.#seen.set(digest, count2);
+    return `wait:${digest}:${count2}`;
+  }
+  async #flush(channel) {
+    while (channel && this.#held.length > 0)
+      this.#settle(await this.#send(channel));
+    for (const { job } of this.#held.splice(0)) {
+      const invalid = await job.invalid;
+      if (invalid)
+        this.#reject(invalid);
+      this.family.collected?.push(job);
+    }
+    this.#heldBytes = 0;
+  }
+  async #send(channel) {
+    const [{ tenant }, jobs] = [this.parent, this.#held.map(({ job }) => job)];
+    const span = channel.tracing?.send(tenant, void 0, void 0);
+    const caller = { traceparent: span?.traceparent, stopsAtLimit: true };
+    try {
+      const results = await channel.within(
+        { signal: this.signal },
+        (signal) => channel.submitter.submit(tenant, jobs, { ...caller, signal })
+      );
+      span?.end(
+        results.flatMap((r) => r instanceof FairleadError ? [] : r.jobId),
+        results.find((r) => r instanceof FairleadError)
+      );
+      return results;
+    } catch (error) {
+      span?.end([], error);
+      throw error;
+    }
+  }
+  /** Ends the run, or keeps the children behind one of their sequence that already exists. */
+  #settle(results) {
+    let limited;
+    const again = [];
+    for (const [i, result] of results.entries()) {
+      if (!(result instanceof FairleadError))
+        continue;
+      if (this.#held[i].derived && result.reason === "KEY_TAKEN")
+        continue;
+      if (capacityDelay(result))
+        limited ??= result;
+      else if (result.reason === EARLIER_JOB_REJECTED && i > 0)
+        again.push(this.#held[i]);
+      else
+        this.#reject(result);
+    }
+    if (limited)
+      this.#reject(limited);
+    this.#held = again;
+  }
+  #reject(error) {
+    const delay = capacityDelay(error);
+    if (delay)
+      throw new Waiting({ release: { delay: encodeDuration("delay", delay) } });
+    throw explained(`submit the children of "${this.name}"`, error);
+  }
+};
+function capacityDelay({ limit, retryAfter }) {
+  const passes = limit && retryAfter > 0 && retryAfter <= CAPACITY_DELAY_MAX;
+  return passes ? Math.max(retryAfter, CAPACITY_DELAY_MIN) : 0;
+}
+function explained(doing, error) {
+  const scopes = "the scope submit to submit children, and read to read their results";
+  const advice = error.code === "permission_denied" ? `; the worker's API key needs ${scopes}` : "";
+  const message = `cannot ${doing}: ${error.message}${advice}`;
+  return new FairleadError(error.code, message, { ...error, cause: error.cause });
+}
+
+// src/waited.ts
+async function* readJobs(tenant, record, { connect, supplied }) {
+  const total = record.succeeded + record.failed + record.unfinished;
+  let found = 0;
+  try {
+    const jobs = connect ? fetchJobs(connect(), tenant, record) : supplied?.get(record.name) ?? [];
+    for await (const job of jobs) {
+      found++;
+      yield decodeJob(job);
+    }
+    if (found < total) {
+      throw new FairleadError("not_found", `only ${found} of ${total} are still kept`);
+    }
+  } catch (error) {
+    throw explained(`read the jobs of "${record.name}"`, failedCall(error));
+  }
+}
+async function* fetchJobs(channel, tenant, record) {
+  for (const jobId of record.jobIds) {
+    yield (await channel.call(tenant, "JobService/GetJob", { jobId })).job;
+  }
+  for (const batchId of record.batchIds) {
+    const { batch } = await channel.call(tenant, "BatchService/GetBatch", { batchId });
+    const filter = { labels: { "fairlead.batch": batchId }, class: batch.class, whole: true };
+    for (let left = Number(batch.counts?.total ?? 0), pageToken = ""; left > 0; ) {
+      const request2 = { ...filter, pageToken, pageSize: Math.min(left, BATCH_ITEMS_MAX) };
+      const page = await channel.call(tenant, "JobService/ListJobs", request2);
+      const { jobs = [], nextPageToken = "" } = page;
+      yield* jobs;
+      [left, pageToken] = [nextPageToken ? left - jobs.length : 0, nextPageToken];
+    }
+  }
+}
+
+// src/waits.ts
+var NAME = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,63}$/;
+var TARGETS_MAX = 1e3;
+var TIMEOUT_MAX2 = 365 * 24 * 36e5;
+var Waits = class {
+  constructor(lease, family) {
+    this.lease = lease;
+    this.family = family;
+  }
+  /** The first that was thrown. It stands even if the handler catches it and returns. */
+  ending;
+  /** The calls of `waitFor` that have not settled. */
+  unsettled = /* @__PURE__ */ new Set();
+  #kinds = /* @__PURE__ */ new Map();
+  #over = new AbortController();
+  wait(name, options = {}) {
+    const begun = fatalIfInvalid(() => {
+      checkOptions("a wait", options, { jobs: true, batches: true, timeout: true });
+      const given = { jobIds: ids("jobs", options.jobs), batchIds: ids("batches", options.batches) };
+      const hasTargets = options.jobs !== void 0 || options.batches !== void 0;
+      const kind = this.#kindOf(name, given, hasTargets ? "given jobs" : "a wake-up");
+      const record = this.#find(name, kind);
+      if (record && record.result !== "pending")
+        return this.#result(record);
+      if (!record && hasTargets && given.jobIds.length + given.batchIds.length === 0) {
+        return this.#result(decodeWait({ name, result: "WAIT_RESULT_FINISHED" }));
+      }
+      return new Waiting({ wait: encodeWait(name, record ?? given, options.timeout) });
+    });
+    if (begun instanceof Waiting)
+      throw this.#endRun(begun);
+    return begun;
+  }
+  waitFor(name, children, options, signal) {
+    const call = { name };
+    this.unsettled.add(call);
+    const stop = () => this.#over.abort(signal.reason);
+    if (signal.aborted)
+      stop();
+    signal.addEventListener("abort", stop);
+    const waited = this.#fanOut(name, children, options, this.#over.signal).finally(() => {
+      signal.removeEventListener("abort", stop);
+      this.unsettled.delete(call);
+    });
+    waited.catch(() => {
+    });
+    return waited;
+  }
+  /** Stops the submissions that outlive the run, as in Promise.all. The next run resumes them. */
+  close() {
+    if (this.unsettled.size > 0)
+      this.#over.abort(new Error("the handler has ended"));
+  }
+  async #fanOut(name, children, options, signal) {
+    const record = fatalIfInvalid(() => {
+      checkOptions("a wait for children", options, { timeout: true });
+      if (typeof children === "function")
+        return this.#find(name, "children");
+      throw badField("children", "is not a function: give one, such as () => jobs");
+    });
+    if (record && record.result !== "pending")
+      return this.#result(record);
+    const batch = this.#batchOf(name);
+    const targets = { jobIds: [], batchIds: [batch] };
+    const wait = fatalIfInvalid(() => encodeWait(name, targets, options.timeout));
+    try {
+      if (!record)
+        await new FanOut(this.lease, name, batch, this.family, signal).run(children);
+    } catch (error) {
+      throw error instanceof Waiting ? this.#endRun(error) : asFatal(error);
+    }
+    throw this.#endRun(new Waiting({ wait }));
+  }
+  /** The id of the batch that the server keeps for the children of a wait. */
+  #batchOf(name) {
+    return `wait:${this.lease.jobId}:${name}`;
+  }
+  #kindOf(name, { jobIds, batchIds }, ifEmpty) {
+    if (batchIds.includes(this.#batchOf(name)))
+      return "children";
+    return jobIds.length + batchIds.length > 0 ? "given jobs" : ifEmpty;
+  }
+  /** Returns the record that answers a call, or nothing if the call begins a new wait. */
+  #find(name, kind) {
+    if (typeof name !== "string" || !NAME.test(name)) {
+      const remedy = "use 1 to 64 letters, digits and . _ : -, starting with a letter or digit";
+      throw badField("wait.name", `is "${String(name).slice(0, 80)}": ${remedy}`);
+    }
+    const found = this.lease.waits?.find((record2) => record2.name === name);
+    const record = found && decodeWait(found);
+    const first = this.#kinds.get(name);
+    const stored = record && !this.family.supplied?.has(name);
+    const earlier = stored ? this.#kindOf(name, record, "a wake-up") : first ?? kind;
+    if (earlier !== kind) {
+      const problem = `"${name}" is used to wait both for ${earlier} and for ${kind}`;
+      throw badField("wait.name", `${problem}: give each wait its own name`);
+    }
+    this.#kinds.set(name, kind);
+    return first === "a wake-up" ? void 0 : record;
+  }
+  #result(record) {
+    const { succeeded, failed: failed2, unfinished: unfinished2, result } = record;
+    const ends = { woken: result === "woken", timedOut: result === "timed_out" };
+    const jobs = () => readJobs(this.lease.tenant, record, this.family);
+    return { succeeded, failed: failed2, unfinished: unfinished2, ...ends, jobs };
+  }
+  #endRun(signal) {
+    this.ending ??= signal;
+    return signal;
+  }
+};
+function ids(field, given = []) {
+  if (typeof given === "string" || typeof given?.[Symbol.iterator] !== "function") {
+    throw badField(field, "is not a list: give an array of ids or handles");
+  }
+  return [...given].map((item) => checkedId(field, typeof item === "string" ? item : item?.id));
+}
+function encodeWait(name, { jobIds, batchIds }, timeout) {
+  const count2 = jobIds.length + batchIds.length;
+  if (count2 > TARGETS_MAX) {
+    throw badField("wait", `names ${count2} jobs and batches: put the jobs into a batch`);
+  }
+  if (timeout === void 0)
+    return { name, jobIds, batchIds };
+  if (typeof timeout !== "number" || !(timeout > 0 && timeout <= TIMEOUT_MAX2)) {
+    const remedy = "give positive milliseconds of at most 365 days, or leave it out for no limit";
+    throw badField("wait.timeout", `is ${timeout}: ${remedy}`);
+  }
+  return { name, jobIds, batchIds, timeout: encodeDuration("timeout", Math.max(timeout, 1e-3)) };
+}
+function asFatal(error) {
+  if (!(error instanceof FairleadError))
+    return error;
+  const invalid = error.code === "invalid_argument" || error.reason === "BATCH_CLASS";
+  return invalid ? new Fatal(error.message) : error;
+}
+function fatalIfInvalid(work) {
+  try {
+    return work();
+  } catch (error) {
+    throw asFatal(error);
+  }
+}
+
 // src/attempt.ts
 var USAGE_DELAY = 200;
 var USAGE_MAX = 1e9;
@@ -2809,11 +3156,15 @@ var Attempt = class {
   draining = false;
   checkpoints;
   // made on demand: most jobs have none
+  /** The runner sets it before the handler starts. */
+  family;
   #lease;
   #send;
   #warn;
   #controller;
   // made on demand: it costs more than a short job
+  #waits;
+  // made on demand: most jobs have none
   #stopped;
   #used;
   #logger;
@@ -2939,6 +3290,11 @@ var Attempt = class {
         throw new Yield();
     }
   };
+  waitFor = (name, children, options = {}) => this.#ownWaits().waitFor(name, children, options, this.signal);
+  wait = (name, options) => this.#ownWaits().wait(name, options);
+  #ownWaits() {
+    return this.#waits ??= new Waits(this.#lease, this.family);
+  }
   get lastCheckpoint() {
     return decodePayload(this.#lease.checkpoint);
   }
@@ -2963,6 +3319,7 @@ var Attempt = class {
         verdict = failure("the handler threw a value that cannot be read");
       }
     }
+    this.#waits?.close();
     if (this.#logged && !this.#reportsLog(verdict)) {
       this.#send({ type: "logged", key: leaseKey(this.#lease) });
     }
@@ -2971,12 +3328,14 @@ var Attempt = class {
     return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
   }
   /** A handler that ended as it chose to sends its log only on request. */
-  #reportsLog({ failure: failure2, release }) {
+  #reportsLog({ failure: failure2, release, wait }) {
     const wanted = this.#keepsLog || "fairlead.keep-log" in this.labels;
-    return wanted || !!failure2 || !!(release && this.#stopped);
+    return wanted || !!failure2 || !!((release || wait) && this.#stopped);
   }
   #threw(error) {
     const control = findControl(error);
+    if (control instanceof Waiting)
+      return control.verdict;
     if (control instanceof Snooze || control instanceof RetryAfter) {
       const delay = encodeDuration("delay", control.delay);
       if (control instanceof Snooze)
@@ -2996,6 +3355,13 @@ var Attempt = class {
     return this.#stopped ? { release: {} } : failure(describe(error));
   }
   #returned(value) {
+    if (this.#waits?.ending)
+      return this.#waits.ending.verdict;
+    for (const { name } of this.#waits?.unsettled ?? []) {
+      const why = `the handler returned before waitFor("${name}") had settled: await it`;
+      this.error = new Error(why);
+      return failure(why, { fatal: true });
+    }
     try {
       const result = this.#encodeResult(value);
       const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
@@ -3040,6 +3406,53 @@ function failure(text2, more) {
   return { failure: { error: clip(text2, ERROR_LENGTH_MAX), ...more } };
 }
 
+// src/rehearse-waits.ts
+function decodeWait2({ timeout, ...rest2 }) {
+  return { ...rest2, timeout: timeout ? Math.round(1e3 * parseFloat(timeout)) : void 0 };
+}
+async function decodeChild(job) {
+  const { operation: operation2, payload } = await toMessage(job);
+  return { job, operation: operation2, payload: decodePayload(payload) };
+}
+async function supply(ended = {}) {
+  const [records, supplied] = [[], /* @__PURE__ */ new Map()];
+  for (const [name, end] of Object.entries(ended)) {
+    if (Array.isArray(end)) {
+      const jobs = await Promise.all(end.map((c, i) => encodeChild(`job_test_${name}_${i}`, c)));
+      supplied.set(name, jobs);
+      records.push(recordOf(name, jobs));
+    } else if (end === "woken" || end === "timed_out") {
+      supplied.set(name, []);
+      records.push({ name, result: encodeEnum("WAIT_RESULT_", end) });
+    } else {
+      throw badField("waits", `has ${end}: give "woken", "timed_out" or an array of children`);
+    }
+  }
+  return { records, supplied };
+}
+function recordOf(name, jobs) {
+  const count2 = (state) => `${jobs.filter((job) => job.state === state).length}`;
+  const unfinished2 = count2("JOB_STATE_READY");
+  return {
+    name,
+    result: unfinished2 === "0" ? "WAIT_RESULT_FINISHED" : "WAIT_RESULT_TIMED_OUT",
+    succeeded: count2("JOB_STATE_SUCCEEDED"),
+    failed: count2("JOB_STATE_FAILED"),
+    unfinished: unfinished2
+  };
+}
+async function encodeChild(id, child) {
+  const state = child.unfinished ? "READY" : child.error ? "FAILED" : "SUCCEEDED";
+  return {
+    class: "CLASS_INTERACTIVE",
+    ...await toMessage(child.job),
+    id,
+    state: `JOB_STATE_${state}`,
+    result: encodePayload("result", child.result),
+    error: child.error
+  };
+}
+
 // src/runner.ts
 import { AsyncResource } from "node:async_hooks";
 var HOOKS_TIMEOUT = 5e3;
@@ -3054,8 +3467,9 @@ function findHandler(handlers, operation2) {
   return handler;
 }
 var Runner = class {
-  constructor(registry, log, tracing) {
+  constructor(registry, log, family, tracing) {
     this.log = log;
+    this.family = family;
     this.tracing = tracing;
     this.#hooks = registry.hooks;
     for (const [name, { handler, schema }] of registry.handlers) {
@@ -3073,6 +3487,7 @@ var Runner = class {
   #hasEnded = false;
   /** Never rejects. */
   run(task) {
+    task.family = this.family;
     const run2 = () => runningJob.run(task.id, () => this.#run(task));
     return this.tracing ? this.tracing.process(task, run2) : run2();
   }
@@ -3435,6 +3850,8 @@ var Worker = class {
   /** @internal */
   registry = { handlers: /* @__PURE__ */ new Map(), middleware: [], hooks: [] };
   #stop;
+  /** The options with which waits submit and read children. */
+  #childOptions;
   /** The worker looks for its server when it starts, in the same way as a `Client`. */
   constructor(options = {}) {
     checkOptions("a worker", options, OPTIONS5);
@@ -3450,7 +3867,7 @@ var Worker = class {
     if (options.classes?.length === 0) {
       throw badField("classes", "is empty: give at least one, or leave it out for both");
     }
-    this.#options = options;
+    this.#options = this.#childOptions = options;
     this.#settings = {
       cell: options.cell ?? text("FAIRLEAD_WORKER_CELL"),
       labels: options.labels ? Object.entries(options.labels).map(([key, value]) => `${key}=${value}`) : list("FAIRLEAD_WORKER_LABEL") ?? [],
@@ -3535,9 +3952,10 @@ var Worker = class {
     this.#stop?.();
   }
   /** @internal Returns a worker with the same handlers for another server. */
-  redirected(addr, token) {
+  redirected(addr, token, childToken) {
     const copy = new Worker({ ...this.#options, addr, token, cell: "" });
     copy.registry = this.registry;
+    copy.#childOptions = { ...this.#options, addr, token: childToken };
     return copy;
   }
   async #work(handlesSignals) {
@@ -3545,7 +3963,11 @@ var Worker = class {
     const offer = { ...this.#settings.offer, operations };
     const endpoint = resolve("worker", this.#options);
     const log = logTo(this.#options.logger);
-    const runner = new Runner(this.registry, log, findTracing(this.#options.openTelemetry));
+    const tracing = findTracing(this.#options.openTelemetry);
+    let channel;
+    const childEndpoint = () => resolve("application", this.#childOptions);
+    const connect = () => channel ??= new Channel(childEndpoint(), RETRY_FOR_DEFAULT, tracing);
+    const runner = new Runner(this.registry, log, { connect }, tracing);
     const tickets = new Tickets();
     const settings = { ...this.#settings, offer, endpoint, handlesSignals };
     const thread = startSession({ ...settings, tickets: tickets.buffer });
@@ -3570,6 +3992,7 @@ var Worker = class {
       slots.drain("shutdown");
       await thread.terminate();
       await runner.concludeAll();
+      channel?.close();
     }
   }
 };
@@ -3580,7 +4003,7 @@ function defaultName() {
 }
 function startSession(workerData) {
   const options = { workerData, execArgv: [] };
-  return true ? new Thread('"use strict";var De=Object.create;var oe=Object.defineProperty;var Je=Object.getOwnPropertyDescriptor;var He=Object.getOwnPropertyNames;var Ue=Object.getPrototypeOf,qe=Object.prototype.hasOwnProperty;var We=(i,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of He(e))!qe.call(i,r)&&r!==t&&oe(i,r,{get:()=>e[r],enumerable:!(n=Je(e,r))||n.enumerable});return i};var y=(i,e,t)=>(t=i!=null?De(Ue(i)):{},We(e||!i||!i.__esModule?oe(t,"default",{value:i,enumerable:!0}):t,i));var Fe=require("node:crypto"),E=require("node:timers/promises"),O=require("node:worker_threads");var h=i=>i.jobId+i.token;var I=class{constructor(e){this.warn=e}problem="not connected yet";#t=!1;#n;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#t=!0,this.problem=this.#n=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#n??=e,!this.#t||e-this.#n>=6e4)return!0}else this.#n=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};function X(i,e,t){let n=Symbol.for(`fairlead.${e}`);Object.defineProperty(i.prototype,n,{value:!0}),Object.defineProperty(i,Symbol.hasInstance,{value(r){return this!==i?Function.prototype[Symbol.hasInstance].call(this,r):r?.[n]===!0||!!t&&r?.name===e&&t(r)}})}var b=class extends Error{constructor(t,n,r={}){let{cause:s,...o}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,o)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function ae(i){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new b(i.code,e(i.message),{reason:i.reason??"",field:e(i.field),limit:i.limit??"",scope:i.scope??"",value:Number(i.value??0),bound:Number(i.bound??0),retryAfter:1e3*parseFloat(i.retryAfter??"0s"),existingJobId:i.existingJobId??"",outcomeUnknown:i.reason==="OUTCOME_UNKNOWN"})}function v(i,e){let t={reason:"BAD_FIELD",field:i};return new b("invalid_argument",`${i} ${e}`,t)}function m(i){if(i instanceof b)return i;throw i}var G=class extends Error{name="WorkerStuck"};X(b,"FairleadError");X(G,"WorkerStuck");var Xe=32,Ge=96<<10;function ce(i){let[e,t,n]=[0,0,0];for(let r of i){if(t===Xe||n>Ge||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return i.splice(0,e)}function de(i){let{ref:e,lease:t,started:n,progress:r,used:s,checkpoint:o,canYield:c}=i,d={progress:r,resources:s,unstarted:t&&n===void 0?!0:void 0,canYield:c,checkpoint:o?.state};return{...e,...d,stepped:i.stepped,...i.log?.forExtension()}}function le(i,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(c=>[h(c),c])),o=new Set(n.map(h));i.forEach((c,a)=>{let[d,l]=[h(c.ref),e[a]];if(o.has(d)!==!!c.asked&&r({type:"yield",key:d,asked:c.asked=o.has(d)}),!l)return;let u=s.get(d),f=u?u.rejection?.message:"its lease is no longer valid";!f&&c.checkpoint===l&&(c.checkpoint=void 0);let p=u?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:f,again:p})})}var C=require("node:timers/promises");var j=y(require("node:http")),be=y(require("node:https")),ye=require("node:url");function he(i){let e=i.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=ue(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=ue(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function ue(i){let e=0,t=o=>{if(o<0||e+o>i.length)throw new Error("the message is truncated");return i.subarray(e,e+=o)},n=()=>{for(let o=0n,c=0n;c<70n;c+=7n){let[a]=t(1);if(o|=BigInt(a&127)<<c,a<128)return BigInt.asIntN(64,o)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<i.length;){let o=Number(n());s.set(o>>3,r[o&7]())}return s}var Ve=y(require("node:http")),Ze=y(require("node:https")),K=require("node:net"),fe=require("node:url");function P(i,e=0){return e+Math.random()*Math.min(2e3,50*2**(i-1))}var Ct=10/1e3;var L=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};var Ye=y(require("node:perf_hooks")),ze=y(require("node:timers")),Ke=y(require("node:timers/promises")),{clearInterval:Bt,clearTimeout:A,setImmediate:Dt,setInterval:Jt,setTimeout:$}=ze,{setImmediate:Ht,setTimeout:Ut}=Ke,{performance:z}=Ye,{nextTick:qt}=process,{queueMicrotask:Wt}=globalThis;function V(i){let{protocol:e,hostname:t,port:n,auth:r}=(0,fe.urlToHttpOptions)(new URL(i)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let o=(0,K.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:o,headers:s}}var M=class extends Error{};function pe(i,e,t){let n=i,r=n.createConnection.bind(i),s=`${t.hostname}:${t.port||443}`,o={...V(e),method:"CONNECT",path:s,agent:!1};o.headers.Host=s,n.createConnection=(c,a)=>{let d=(o.protocol==="https:"?Ze:Ve).request(o),l=$(()=>d.destroy(new Error("timed out")),1e4),u=f=>{A(l),a(new M(`the proxy ${new URL(e).host} failed: ${f}`))};d.on("error",f=>u(f.message||`${f.code}`)),d.on("connect",({statusCode:f=0},p)=>{if(f<200||f>299)return p.destroy(),u(`HTTP ${f}`);A(l);try{a(null,r({...c,socket:p.setNoDelay()},a))}catch(x){p.destroy(),a(x)}}),d.end()}}var[Vt,Zt]=[1e3,864e5];function me(i,e){return Math.max(0,Qe(i.trim(),e)||0)}function Qe(i,e){return/^\\d+(\\.\\d+)?$/.test(i)?1e3*Number(i):!/\\d\\d:\\d\\d:\\d\\d/.test(i)||/:\\d\\d:\\d\\d(\\.\\d+)?$/.test(i)?NaN:Date.parse(/ \\d{4}$/.test(i)?`${i} GMT`:i)-e}var ge={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},tt=250,_="not a Fairlead response",N=class{#t;#n;#r;#s;#e;#a=new WeakMap;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:o,hostname:c,port:a}=(0,ye.urlToHttpOptions)(n);this.#t=e.url;let d=s&&!r?V(s):void 0,l=d??{protocol:o,hostname:c,port:a},u=l.protocol==="https:";this.#n=u?new be.Agent({...ge,...r}):new j.Agent(ge),this.#n.on("free",f=>this.#a.set(f,z.now())),s&&r&&pe(this.#n,s,n),this.#r={...l,method:"POST",agent:this.#n},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#e={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#e["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:o,jobs:c,timeout:a=1e4}=n;o?.throwIfAborted();let d=this.#s+e,l=j.request({...this.#r,path:d,headers:this.#e,signal:o});r&&l.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&l.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=$(()=>l.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),p=z.now();if(c?.some(S=>p-S.began>=tt)){let S=c.map(W=>Math.max(0,Math.floor(p-W.began)));l.setHeader("Fairlead-Age-Ms",S.join())}let x;try{x=await nt(l,t)}catch(S){throw this.#o(o?.aborted?p:1/0),o?.throwIfAborted(),this.#i(l,S)}finally{A(f)}return o?.throwIfAborted(),rt(x)}close(){this.#n.maxFreeSockets=0,this.#o(1/0)}#o(e){for(let t of Object.values(this.#n.freeSockets).flat())t&&(this.#a.get(t)??0)<=e&&t.destroy()}#i(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new b("unauthenticated",`the certificate of ${this.#t} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof M,s=`${r?"cannot connect to":"no answer from"} ${this.#t}: ${n}`;return new b("unavailable",s,{outcomeUnknown:!r,cause:t})}};function nt(i,e){return new Promise((t,n)=>{i.on("error",n).on("response",r=>{let s=[];r.on("data",o=>s.push(o)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),i.end(e)})}function rt({head:i,chunks:e}){let t=i.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=ae(he(s.details))}catch{let s=me(i.headers["retry-after"]??"",Date.now());r=Z(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function Z(i,e){let t=`${_} (${i}): check the address and any proxy`;return new b("unavailable",t,{outcomeUnknown:!0,...e})}var R=class{constructor(e,t={}){this.session=e;this.assignment=t}#t=new Map;get shared(){return this.assignment.mayShare===!0}route(e=this.assignment.cell){let t=this.#t.get(e);return t||this.#t.set(e,t=new Q(this,e)),t}},Q=class{constructor(e,t){this.visit=e;this.cell=t}ended=[];inFlight=new Set;sequence=0;extending=!1;toStart=[];starting=!1;extendedAt;get answeredSequence(){return Math.min(this.sequence+1,...this.inFlight)-1}};var we=1e4,st=100,ke=1e3,Se=(i="0s")=>1e3*parseFloat(i),F=class{constructor(e,t){this.transport=e;this.host=t}#t=0;#n=we;#r;#s=!1;async lease(e,t){this.#t===0&&await this.#e(t.signal);let{visit:n,accepting:r,draining:s}=this.host.ledger,{cell:o,group:c,unassigned:a}=n.assignment;if(a||e.slots<1)return(0,C.setTimeout)(Se(e.wait),{},{signal:t.signal});let{labels:d}=this.host.request,l=!r&&!s,u=n.shared?{shared:!0,labels:d,leaving:!r,busy:l}:{},f={...e,...u,floating:Boolean(o),group:c};return this.#r=f,this.#l(n,f,t)}async leave(){this.#s=!0;let{cell:e,unassigned:t,mayShare:n}=this.host.ledger.visit.assignment;if(!e&&!t&&!n)return;let r=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",r,{timeout:ke}).catch(m)}async#e(e){try{await this.#o(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=m(t);if(!(r.includes(_)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;this.#i({})}}async#a(){for(await(0,C.setTimeout)(this.#n);!this.#s;await(0,C.setTimeout)(this.#n))await this.#o().catch(m)}async#o(e){let{request:t,ledger:n}=this.host,r=Math.min(t.slots,n.occupied),{cell:s,group:o,mayShare:c}=n.visit.assignment,a=JSON.stringify({...t,slotsBusy:r,cell:s,group:o,shared:c}),d=await this.transport.post("FleetService/Assign",a,{signal:e}),l=Se(d.interval)||we,u=d.mayShare||Boolean(d.sharedGroup);this.#n=Math.max(st,u&&!c?0:l),this.#i(u?{mayShare:u,group:d.sharedGroup||void 0}:d)}#i(e){let{ledger:t,request:n}=this.host,[r,s]=[t.visit,this.#t===0],c=["cell","group","unassigned","mayShare"].every(a=>e[a]===r.assignment[a]);if(!(!s&&(c||t.draining))){if(e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#t++,t.visit=new R(n.session+(s?"":`-${this.#t}`),e),s)return void this.#a();this.#d(r),this.host.announce()}}async#d(e){let t=this.#r;if(this.#r=void 0,!t)return;let n=this.host.ledger.describe(e),r={...t,...n,sequence:t.sequence+1,wait:"0s",leaving:!0};await this.#l(e,r,{timeout:ke}).catch(m)}#l({session:e,assignment:t},n,r){let s=JSON.stringify({...n,session:e});return this.transport.post("WorkerService/Lease",s,{...r,cell:t.cell})}};var xe=require("node:events"),ve=require("node:http");async function Re(i,e){let t=(0,ve.createServer)(({url:s=""},o)=>{let c=e.get(s.split("?")[0]),a=c?c():`not found: use ${[...e.keys()].join(" or ")}`;o.writeHead(a?c?503:404:200,{"Content-Type":"text/plain"}),o.end(`${a??"ok"}\n`)});try{await(0,xe.once)(t.listen(i),"listening")}catch(s){throw v("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var ot=2,Te=64,Ee=1e3,at=250,ct=1e3,dt=250,ee=250,te=1e3,lt=10,B=class{constructor(e,t){this.capacity=e;this.visit=t}held=new Map;active=0;draining=!1;blocked=!1;heldUp=!1;slotLost=!1;freed=0;refusedAt;#t=new Set;#n=0;#r=new Map;#s=0;#e=0;#a=!1;grant({jobId:e,token:t},n,r,s){let o={jobId:e,token:t};this.held.set(h(o),{ref:o,route:n,expires:r,lease:s}),this.active++}end(e){let t=this.held.get(h(e));!t||t.ended||(t.ended=!0,this.active--,this.#e>0&&1e3*parseFloat(e.runTime??"")<te&&this.#e--,!e.success&&t.lease&&(e={...e,progress:t.progress,stepped:t.stepped}),t.route.ended.push(t.log?{...e,...t.log.fields}:e),this.#t.add(t.route))}noteRunTime(e,t){this.#s=1e3*parseFloat(t)<dt?e+ee:0}mayPrefetch(e){return!this.degraded&&(!this.visit.shared||e<this.#s)}pausePrefetch(e){this.#e=Math.max(this.#e,lt*e)}isHome(e){return e.visit===this.visit&&!this.visit.shared}markStalled(e){let t=[];for(let[n,r]of this.held)!r.ended||r.stalled||this.isHome(r.route)||e-(r.endedAt??=e)<at||this.#n>=ct||(r.stalled=!0,this.#n++,this.freed++,t.push(n));return t}describe(e){return{held:[...this.held.values()].filter(({route:n})=>n.visit===e).map(({ref:n,route:{cell:r},stalled:s})=>e.shared?{...n,cell:r,stalled:s}:n),reportSequence:e.route().answeredSequence}}get occupied(){return this.held.size-this.#n}get away(){return[...this.held.values()].filter(({route:t,stalled:n})=>t.visit!==this.visit&&!n).length}get degraded(){return this.slotLost||this.#e>0}get accepting(){return!this.draining&&!this.blocked&&!this.heldUp}get announcesDrain(){return this.draining&&this.active>0}get room(){return Math.max(0,this.capacity-this.occupied)}get leaseSize(){return Math.min(Ee,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.visit.shared?this.room>0&&this.refusedAt!==this.freed:this.room>0&&(this.#a||this.active===this.occupied)}nextRoute(e){for(let t of this.#t)if((e||t.ended.length>=Te||this.active===0)&&t.inFlight.size<ot)return t}openReport(e){let[t,n]=[0,0];for(let c of e.ended){if(n+=ut(c),t===Te||t>0&&n>1048576)break;t++}let r=e.ended.splice(0,t);e.ended.length===0&&this.#t.delete(e),e.inFlight.add(++e.sequence);let s=this.#o(e,r),o={sequence:e.sequence,outcomes:r,maxJobs:s};return this.#r.set(o,Math.max(0,r.length-s)),o}#o(e,t){if(!this.accepting||e.visit!==this.visit)return 0;let n=t.filter(s=>!this.#i(s)).length,r=this.capacity-this.occupied+n;if(this.visit.shared&&this.#n===0)for(let s of this.#r.values())r+=s;return Math.max(0,Math.min(r,this.visit.shared?n:Ee))}#i(e){return this.#n>0&&this.held.get(h(e))?.stalled===!0}closeReport(e,t,n){e.inFlight.delete(t.sequence),this.#r.delete(t),this.#a=n===0,this.freed+=t.outcomes.length;for(let r of t.outcomes)this.#i(r)&&this.#n--,this.held.delete(h(r))}};function ut({success:i,failure:e,checkpoint:t,log:n=""}){let r=i?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var ht=10;var D=class{constructor(e){this.bytesMax=e}#t="";#n=!1;#r=0;add(e){this.#t+=e,this.#r=0,this.#t.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#t,logTruncated:this.#n}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#t.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=ht-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#t),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#n||=t>0,this.#t=e.toString("utf8",t)}};var ne=require("node:os"),ft=1e3;function Ae(i){let e=-1/0,t=()=>{performance.now()-e<ft||(e=performance.now(),i())};try{let n=process;n.noDeprecation||(n.noDeprecation=!0);let{Signal:r}=n.binding("signal_wrap");for(let s of[ne.constants.signals.SIGINT,ne.constants.signals.SIGTERM]){let o=new r;o.onsignal=t,o.start(s)}}catch{}}var J=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#t=new Int32Array(e)}#t;#n=[];#r=0;#s=0;beat(){Atomics.add(this.#t,0,1)}start([e,t]){return Atomics.compareExchange(this.#t,e,t,-t)===t}waits([e,t]){return Atomics.load(this.#t,e)===t}get beats(){return Atomics.load(this.#t,0)}issue(){let e=this.#n.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#t,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#t,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#t,e,t,0)===t}discard([e]){Atomics.store(this.#t,e,0),this.#n.push(e)}};var _e=require("node:fs"),Oe=require("node:timers/promises");var Me=50,pt=2,mt=1e3,gt=1e3,H=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#t=e.offer.slots}failure;problem;#t;#n=new Map;#r=new Set;#s=new Set;#e=0;#a=0;#o=0;#i=Promise.resolve();get stuck(){return this.#n.size}get defiant(){for(let e of this.#s)e.ended&&this.#s.delete(e);return this.#s.size}get stillRunning(){return[...this.#n].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>t)}returned(e){let t=this.#n.size>0&&this.#n.get(h(e));t&&(this.#n.delete(h(e)),this.#r.add(t))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#o,this.#a]=[r===this.#a?this.#o+1:0,r],t.blocked=this.#o>=Me,this.#o===Me&&re("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:o}=s;!o||s.ended||(n.hasStarted(o.ticket)?this.#y(s,o,e):this.#f()&&this.takeBack(s))}this.#b(e),this.#l(),this.#g(e),this.#d()}#d(){let{stuck:e}=this;e>0&&(this.ledger.blocked||2*e>=this.#t)&&(this.failure??=`${e} of ${this.#t} slots are stuck: restart the worker`)}takeBack({ref:e,lease:t,ended:n}){return!t||n||!this.tickets.takeBack(t.ticket)?!1:(this.ledger.end({...e,release:{}}),!0)}async finish(){await this.#i,this.failure&&this.ledger.blocked&&this.kill(this.failure)}kill(e){re(`${e}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL")}#l(){for(let e of this.#r){let{ref:t,route:n}=e;this.ledger.held.has(h(t))||(this.#r.delete(e),this.ledger.grant(t,n,1/0),this.ledger.end({...t,release:{}}))}}#g(e){let{ledger:t}=this,n=[...t.held.values()].filter(o=>o.started&&!o.ended),r=({cancelled:o=1/0})=>e-o>=gt;t.slotLost=this.stuck>0||n.some(r),this.#x(n,e);let s=t.blocked&&n.length<this.#t;this.stuck+this.defiant>=this.#t?this.problem="all slots are stuck":this.problem=s?"the event loop is blocked":void 0}#x(e,t){let{blocked:n}=this.ledger;if(!(this.#c&&!n)){n&&e.some(r=>!r.cancelled)&&(this.#e=t);for(let r of e){let{lease:s,cancelled:o=1/0}=r,c=t-Math.max(o,this.#e);!s||this.#s.has(r)||c<=this.settings.timeoutGrace||(this.#s.add(r),this.#S(s,"is stuck after its cancellation"))}}}#f(){let{active:e,blocked:t,degraded:n}=this.ledger;return t||n&&e+this.stuck>this.#t}#b(e){let{ledger:t}=this,n=[...t.held.values()].filter(s=>!s.started&&!s.ended&&s.startTries===void 0);for(let s of n)s.queuedAt??=e;let r=n.some(({queuedAt:s=e})=>e-s>te);t.heldUp=this.#c&&(r||t.heldUp),!(!r&&!t.heldUp)&&t.pausePrefetch(n.filter(s=>this.takeBack(s)).length)}get#c(){return this.#o>pt}#y(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#c&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,o={error:s,timedOut:!0};this.ledger.end({...e.ref,failure:o,checkpoint:e.checkpoint?.state}),this.#n.set(h(t),{ref:e.ref,route:e.route,expires:1/0}),this.send({type:"stuck",key:h(t),error:s}),this.#S(t,"is stuck")}#S(e,t){let r=`the handler of ${`${e.jobId} (${e.operation}, tenant ${e.tenant})`} ${t}; its slot is out of service`;if(!this.ledger.blocked){let o="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${r}. ${o}`})}let s=o=>re(`${r}:\n${o}`);this.#i=this.#i.then(bt).then(s)}};function re(i){try{(0,_e.writeSync)(2,`fairlead: ${i}\n`)}catch{}}async function bt(){let i="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let o=s.callFrames.slice(0,30).map(({functionName:c,location:a})=>{let d=`${t.get(a.scriptId)}:${a.lineNumber+1}`;return`    at ${c||"<anonymous>"} (${d})`});r(o.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,Oe.setTimeout)(mt,i)]).finally(()=>{e.disconnect()})}catch{return i}}var U=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#t={since:0,ended:0,busy:0,heldMax:0};#n=0;#r=0;#s=0;#e=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#t;return this.#n>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#n-n),r.heldMax=Math.max(r.heldMax,t),this.#n=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#t;this.#t={since:e,ended:0,busy:0,heldMax:0};let s=this.#n-this.slots>Math.max(this.minimum,t),o=s&&this.#e;this.#e=s,o&&(this.#s=e+100*5*this.horizon);let c=t*this.horizon/Math.max(n,1e-6),a=Math.min(c,2*(r-this.slots),256),d=a>=1&&e>=this.#s?2**Math.floor(Math.log2(a)):0;return this.size=Math.max(this.minimum,d),o}};var{hasOwnProperty:Tn}=Object.prototype;var Ie=require("node:crypto"),q=(0,Ie.randomUUID)(),An=new RegExp(`"${q}(-?\\\\d+)"`,"g"),yt=/"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"|-?\\d[\\d.eE+-]*/g;function Le(i){if(!/\\d{16}/.test(i))return JSON.parse(i);let e=i.replace(yt,t=>/^-?\\d+$/.test(t)&&!Number.isSafeInteger(Number(t))?`"${q}${t}"`:t);return JSON.parse(e,(t,n)=>typeof n=="string"&&n.startsWith(q)?BigInt(n.slice(q.length)):n)}var wt=1e12,Pe="application/vnd.fairlead.result-error",kt=512;function St(i){return i?.json!==void 0?Le(i.json):i?.data===void 0?void 0:Buffer.from(i.data,"base64")}function $e(i){let e=Buffer.alloc(kt),t=e.write(i);return{data:e.toString("base64",0,t),contentType:Pe}}function Ne(i){let e=St(i?.result);return i?.result?.contentType===Pe?{result:void 0,resultError:String(e)}:{result:e,resultError:i?.resultError??""}}function xt(i,e){if(!Number.isFinite(e))throw v(i,`is ${e}: give milliseconds`);return e}function je(i,e){if(e!==void 0){if(xt(i,e)<=wt)return`${(e/1e3).toFixed(9)}s`;throw v(i,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var vt=1,Ce=3e3,Rt=1e3,Tt=1e4,Et=500,At=1e3,se=1e3,g=i=>O.parentPort?.postMessage(JSON.stringify(i)),k=i=>g({type:"log",level:"warn",message:i}),ie=class{constructor(e){this.settings=e;if(this.#s=new N(e.endpoint,e.cell),this.#e=new B(e.offer.slots+e.offer.prefetch,new R(this.#t)),this.#a=new U(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#o=new J(e.tickets),this.#i=new H(e,this.#e,this.#o,g),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#d=new F(this.#s,{request:{session:this.#t,worker:t,operations:n,classes:r,slots:s,labels:e.labels},ledger:this.#e,announce:()=>void(this.#e.draining||this.#h()),warn:k})}#t=(0,Fe.randomUUID)();#n=new I(k);#r=new L;#s;#e;#a;#o;#i;#d;#l=0;#g=0;#x=0;#f=0;#b=0;#c;#y;async start(){let{health:e,handlesSignals:t}=this.settings;t&&Ae(()=>{this.#g++,this.#m()});try{let n=e&&await Re(e,this.#S());n&&g({type:"log",level:"info",message:`health endpoint: ${n}/-/health`})}catch(n){return this.#m(m(n))}setInterval(()=>this.#J(),100),this.#u()}#S(){let e=()=>this.#i.failure??this.#i.problem,t=()=>e()??(this.#e.draining?"stopping":this.#n.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":{let{runTime:t}=e.outcomes[e.outcomes.length-1];t&&this.#e.noteRunTime(performance.now(),t);for(let n of e.outcomes)this.#i.returned(n),this.#e.end(n);return this.#u()}case"start":return this.#E(e.keys);case"progress":{let t=this.#e.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#e.held.get(e.key);t&&(t.used=e.resources);return}case"stepped":{let t=this.#e.held.get(e.key);t&&(t.stepped=!0);return}case"logged":{let t=this.#e.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new D(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#e.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#A(t.route)):void 0}case"stop":this.#l++,this.#m()}}#p(e,t){for(let n of e){let r=this.#e.held.get(n);r&&this.#i.takeBack(r)}e.length>0&&g({type:"recall",keys:e,reason:t})}#u(e=!1){let t=this.#e;this.#i.failure&&this.#m(),t.accepting&&this.#I();for(let r;r=t.nextRoute(e);)this.#N(r,t.openReport(r));if(t.nextRoute(!0)?this.#y??=setTimeout(()=>this.#u(!0),vt):(clearTimeout(this.#y),this.#y=void 0),this.#c)return;let n=performance.now()-this.#f;t.accepting&&(t.wantsLease||n>Tt)&&this.#h(),t.announcesDrain&&n>Ce&&this.#h()}#I(){let[e,t,n]=[this.#e,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let a=[...e.held].filter(([,d])=>!d.ended);this.#p(a.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#i.stuck,o=e.mayPrefetch(n)?t.size:0;e.capacity=s+o,e.visit.shared&&(r.prefetch=o),!(!(s!==r.slots||o!==r.prefetch)||e.occupied>e.capacity)&&(this.#c&&n-this.#f<Et||(Object.assign(r,{slots:s,prefetch:o}),this.#h()))}#T(){let e=this.#e;(this.#c||e.visit.shared||e.announcesDrain)&&this.#h()}async#h(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,[{offer:t},n]=[this.settings,this.#b=this.#e.away],r={...t,...this.#e.describe(this.#e.visit),slots:t.slots-n,prefetch:n>0?0:t.prefetch,maxJobs:this.#e.leaseSize,sequence:++this.#x,confirmsStarts:!0};try{if(this.#e.accepting)await this.#P(r,e);else{let s=this.#e.announcesDrain||void 0;s&&(this.#f=performance.now());let o={...r,maxJobs:1,wait:"0.001s",leaving:s};this.#w(await this.#_(o,{signal:e,timeout:se}))}}catch(s){e.aborted||m(s)}e.aborted||(this.#c=void 0,this.#u())}#L(){let[e,{offer:t}]=[this.#e,this.settings];return e.visit.shared?e.occupied>=t.slots?0:t.prefetch>0?ee:1/0:e.room>0?1/0:0}async#P(e,t){let[n,{freed:r}]=[this.#L(),this.#e];for(let s=0;;){let o=this.#f=performance.now(),a=this.settings.health&&this.#n.problem?0:Math.min(n,this.#r.ms),d={...e,wait:je("wait",a)};try{let l=await this.#_(d,{signal:t,timeout:a+1e4}),u=performance.now()-o;this.#r.answered(u),this.#w(l),this.#e.refusedAt=!l.leases&&n===0?r:void 0,!l.leases&&u<Math.min(1e3,a)/2&&await(0,E.setTimeout)(100);return}catch(l){let u=m(l);if(this.#r.wasCut(performance.now()-o,u))continue;await this.#O(++s,u)}}}async#$(e,t){for(let n=0;;)try{let r=await this.#R(e,{...t,honorsTenantSlotsMax:!0},{});if(r.results?.length===t.outcomes.length)return[r,n];throw Z("results are missing")}catch(r){let s=m(r);if(this.#e.isHome(e)){await this.#O(++n,s);continue}let{code:o,message:c}=s;if(o==="not_found"&&!c.includes(_)){let a={rejection:{code:o,message:c}};return[{results:t.outcomes.map(()=>a)},n]}++n===1&&k(`cannot report to cell ${e.cell}; trying again: ${c}`),t.maxJobs=0,await(0,E.setTimeout)(P(n,s.retryAfter))}}async#N(e,t){let[n,r]=await this.#$(e,t);for(let o of t.outcomes){let c=this.#e.held.get(h(o))?.lease?.ticket;c&&this.#o.discard(c)}this.#e.closeReport(e,t,n.leases?.length??0),n.results?.forEach(({rejection:o,state:c},a)=>{let d=t.outcomes[a];if(o&&this.#j(e,d,o),!d.failure)return;let l=h(d);if(this.#e.held.has(l))return;g({type:"answered",key:l,jobFailed:c==="JOB_STATE_FAILED",rejected:!!o})}),this.#w(n,e);let s=t.sequence<e.sequence;r>0&&s&&this.#e.isHome(e)&&this.#h(),this.#u()}#j(e,t,{reason:n,message:r,field:s}){let{jobId:o,token:c,release:a,runTime:d}=t,l=t.success?.result&&!Ne(t.success).resultError;if(n==="BAD_FIELD"&&l&&!s?.includes("resources")){let p=`the server rejected the result: ${r}`;return k(`${o} succeeds without a result: ${p}`),this.#e.grant({jobId:o,token:c},e,1/0),this.#e.end({...t,success:{result:$e(p)}})}if(a||k(`the outcome of ${o} does not count: ${r}`),n!=="BAD_FIELD"||!d)return;let u={error:`the server rejected the result: ${r}`,fatal:!0};g({type:"log",level:"error",message:`${o} failed permanently: ${u.error}`}),this.#e.grant({jobId:o,token:c},e,1/0);let f=s?.includes("resources")?void 0:t.resources;this.#e.end({jobId:o,token:c,failure:u,resources:f})}#w({cancels:e=[],recalls:t=[],leases:n=[]},r){let s=this.#e;for(let a of e.map(h)){let d=s.held.get(a);!d||d.cancelled||(d.cancelled=performance.now(),this.#p([a],"cancelled"))}this.#p(t.map(h));let o=performance.now()+this.settings.leaseDuration,c=n.map(a=>Object.assign(a,{ticket:this.#o.issue()}));for(let a of c)s.grant(a,r??s.visit.route(a.cell),o,a),s.accepting||s.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&s.accepting&&g({type:"add",leases:c})}#v(e){let t=this.#e.held.get(e);if(t&&!t.ended)return t;g({type:"recall",keys:[e]})}#E(e){let t=new Set;for(let n of e){let r=this.#v(n);r&&(r.startTries??=0,r.route.toStart.push(n),t.add(r.route))}for(let n of t)this.#C(n)}async#C(e){if(!e.starting){for(e.starting=!0;e.toStart.length>0;){let n=e.toStart.splice(0,500).flatMap(r=>this.#v(r)??[]);n.length>0&&await this.#F(e,n).catch(m);for(let r of n){if(r.startTries===void 0)continue;let s=Math.min(P(++r.startTries),At);setTimeout(()=>this.#E([h(r.ref)]),s)}}e.starting=!1}}async#F(e,t){let[{leaseDuration:n},r]=[this.settings,performance.now()],s=t.map(({ref:d})=>({...d,unstarted:!0,start:!0})),o=Math.min(1e4,n/2),c=await this.#R(e,{extensions:s},{timeout:o});this.#w(c,e);let a=(c.starts??[]).map(h).filter(d=>{let l=this.#v(d),u=r+n;return l&&Object.assign(l,{startTries:void 0,queuedAt:void 0,expires:u})});a.length>0&&g({type:"confirmed",keys:a}),this.#u()}async#A(e){if(!e.extending){e.extending=!0;for(let t;(t=this.#B(e)).length>0;)await this.#D(e,t);e.extending=!1}}#M(){return[...this.#e.held.values(),...this.#i.stillRunning]}#B(e){let t=performance.now(),n=this.#M().filter(o=>o.route===e),r=Math.min(Ce,this.settings.leaseDuration/3),s=n.some(o=>o.checkpoint??o.canYield)?Rt:r;return t-(e.extendedAt??=t)<s?n.filter(o=>o.checkpoint?.awaited):(e.extendedAt=t,n)}async#D(e,t){let{leaseDuration:n}=this.settings,r=Math.min(1e4,n/3);for(;t.length>0;){let s=ce(t),[o,c]=[performance.now(),s.map(a=>a.checkpoint)];for(let a of c)a&&(a.awaited=!1);try{let a=s.map(de),d=await this.#R(e,{extensions:a},{timeout:r});this.#w(d,e);for(let l of s)l.expires=o+n;le(s,c,d,g)}catch(a){m(a);for(let d of s)d.log?.resend()}}}#J(){let e=performance.now()+100,n=this.#e.live.filter(s=>!s.ended&&s.expires<e).map(s=>h(s.ref));this.#p(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#e.accepting;this.#i.check(performance.now()),r&&!this.#e.accepting&&this.#T(),this.#i.failure&&this.#m();for(let s of new Set(this.#M().map(o=>o.route)))this.#A(s);this.#H(),this.#u()}#H(){let e=this.#e,t=e.markStalled(performance.now());t.length>0&&g({type:"stalled",keys:t}),this.#b>0&&this.#b!==e.away&&!e.draining&&this.#h()}async#m(e){let t=this.#e,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0;let o=performance.now()+r+s;this.#p([...n.keys()]),this.#T();let c=this.#d?.leave(),a=this.#i.failure!==void 0,d=()=>t.active===(a?this.#i.defiant:0);await this.#k(d,100,0),d()||k(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#k(d,r,0),this.#p([...n.keys()],"shutdown"),await this.#k(d,s,se),t.active>0&&k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:f,lease:p,started:x=performance.now()}of n.values()){let S=Math.max(1,performance.now()-x),W=p?.atMostOnce?`${(S/1e3).toFixed(3)}s`:void 0;t.end({...u,release:{},runTime:W,checkpoint:f?.state})}await this.#k(()=>n.size===0&&!this.#c,1e4,se),await c,n.size>0&&k(`${n.size} outcomes were not reported; those jobs run again`);let l=this.#i.failure;await this.#i.finish(),g({type:"end",refusal:e&&{...e,message:e.message},stuck:l}),await this.#U(o)}async#U(e){for(await this.#k(()=>!1,e-performance.now(),0);this.#g===0||!this.#e.blocked;)await(0,E.setTimeout)(100);this.#i.kill("the worker was told to stop")}async#k(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)(this.#l>1||this.#g>1)&&(r=Math.min(r,performance.now()+n)),await(0,E.setTimeout)(100/10)}async#_(e,t){let n=()=>JSON.stringify({session:this.#t,...e}),r=await(this.#d?.lease(e,t)??this.#s.post("WorkerService/Lease",n(),t));return this.#n.answered(),r}async#R(e,t,n){let[r,{cell:s}]=[JSON.stringify({session:e.visit.session,...t}),e],o=await this.#s.post("WorkerService/Report",r,{...n,cell:s});return this.#n.answered(),o}async#O(e,t){this.#n.isFinal(performance.now(),t)&&this.#m(t),await(0,E.setTimeout)(P(e,t.retryAfter))}},Be=new ie(O.workerData);O.parentPort?.on("message",i=>Be.handle(JSON.parse(i)));Be.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
+  return true ? new Thread('"use strict";var De=Object.create;var oe=Object.defineProperty;var Je=Object.getOwnPropertyDescriptor;var He=Object.getOwnPropertyNames;var Ue=Object.getPrototypeOf,qe=Object.prototype.hasOwnProperty;var We=(i,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of He(e))!qe.call(i,r)&&r!==t&&oe(i,r,{get:()=>e[r],enumerable:!(n=Je(e,r))||n.enumerable});return i};var w=(i,e,t)=>(t=i!=null?De(Ue(i)):{},We(e||!i||!i.__esModule?oe(t,"default",{value:i,enumerable:!0}):t,i));var Fe=require("node:crypto"),E=require("node:timers/promises"),O=require("node:worker_threads");var f=i=>i.jobId+i.token;var I=class{constructor(e){this.warn=e}problem="not connected yet";#t=!1;#n;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#t=!0,this.problem=this.#n=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#n??=e,!this.#t||e-this.#n>=6e4)return!0}else this.#n=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};function X(i,e,t){let n=Symbol.for(`fairlead.${e}`);Object.defineProperty(i.prototype,n,{value:!0}),Object.defineProperty(i,Symbol.hasInstance,{value(r){return this!==i?Function.prototype[Symbol.hasInstance].call(this,r):r?.[n]===!0||!!t&&r?.name===e&&t(r)}})}var b=class extends Error{constructor(t,n,r={}){let{cause:s,...o}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,o)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function ae(i){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new b(i.code,e(i.message),{reason:i.reason??"",field:e(i.field),limit:i.limit??"",scope:i.scope??"",value:Number(i.value??0),bound:Number(i.bound??0),retryAfter:1e3*parseFloat(i.retryAfter??"0s"),existingJobId:i.existingJobId??"",outcomeUnknown:i.reason==="OUTCOME_UNKNOWN"})}function v(i,e){let t={reason:"BAD_FIELD",field:i};return new b("invalid_argument",`${i} ${e}`,t)}function m(i){if(i instanceof b)return i;throw i}var G=class extends Error{name="WorkerStuck"};X(b,"FairleadError");X(G,"WorkerStuck");var Xe=32,Ge=96<<10;function ce(i){let[e,t,n]=[0,0,0];for(let r of i){if(t===Xe||n>Ge||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return i.splice(0,e)}function de(i){let{ref:e,lease:t,started:n,progress:r,used:s,checkpoint:o,canYield:c}=i,d={progress:r,resources:s,unstarted:t&&n===void 0?!0:void 0,canYield:c,checkpoint:o?.state};return{...e,...d,stepped:i.stepped,...i.log?.forExtension()}}function le(i,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(c=>[f(c),c])),o=new Set(n.map(f));i.forEach((c,a)=>{let[d,l]=[f(c.ref),e[a]];if(o.has(d)!==!!c.asked&&r({type:"yield",key:d,asked:c.asked=o.has(d)}),!l)return;let u=s.get(d),h=u?u.rejection?.message:"its lease is no longer valid";!h&&c.checkpoint===l&&(c.checkpoint=void 0);let p=u?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:h,again:p})})}var C=require("node:timers/promises");var j=w(require("node:http")),be=w(require("node:https")),ye=require("node:url");function he(i){let e=i.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=ue(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=ue(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function ue(i){let e=0,t=o=>{if(o<0||e+o>i.length)throw new Error("the message is truncated");return i.subarray(e,e+=o)},n=()=>{for(let o=0n,c=0n;c<70n;c+=7n){let[a]=t(1);if(o|=BigInt(a&127)<<c,a<128)return BigInt.asIntN(64,o)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<i.length;){let o=Number(n());s.set(o>>3,r[o&7]())}return s}var Ve=w(require("node:http")),Ze=w(require("node:https")),K=require("node:net"),fe=require("node:url");function P(i,e=0){return e+Math.random()*Math.min(2e3,50*2**(i-1))}var Ct=10/1e3;var L=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};var Ye=w(require("node:perf_hooks")),ze=w(require("node:timers")),Ke=w(require("node:timers/promises")),{clearInterval:Bt,clearTimeout:A,setImmediate:Dt,setInterval:Jt,setTimeout:$}=ze,{setImmediate:Ht,setTimeout:Ut}=Ke,{performance:z}=Ye,{nextTick:qt}=process,{queueMicrotask:Wt}=globalThis;function V(i){let{protocol:e,hostname:t,port:n,auth:r}=(0,fe.urlToHttpOptions)(new URL(i)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let o=(0,K.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:o,headers:s}}var M=class extends Error{};function pe(i,e,t){let n=i,r=n.createConnection.bind(i),s=`${t.hostname}:${t.port||443}`,o={...V(e),method:"CONNECT",path:s,agent:!1};o.headers.Host=s,n.createConnection=(c,a)=>{let d=(o.protocol==="https:"?Ze:Ve).request(o),l=$(()=>d.destroy(new Error("timed out")),1e4),u=h=>{A(l),a(new M(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>u(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},p)=>{if(h<200||h>299)return p.destroy(),u(`HTTP ${h}`);A(l);try{a(null,r({...c,socket:p.setNoDelay()},a))}catch(y){p.destroy(),a(y)}}),d.end()}}var[Vt,Zt]=[1e3,864e5];function me(i,e){return Math.max(0,Qe(i.trim(),e)||0)}function Qe(i,e){return/^\\d+(\\.\\d+)?$/.test(i)?1e3*Number(i):!/\\d\\d:\\d\\d:\\d\\d/.test(i)||/:\\d\\d:\\d\\d(\\.\\d+)?$/.test(i)?NaN:Date.parse(/ \\d{4}$/.test(i)?`${i} GMT`:i)-e}var ge={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},tt=250,_="not a Fairlead response",N=class{#t;#n;#r;#s;#e;#a=new WeakMap;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:o,hostname:c,port:a}=(0,ye.urlToHttpOptions)(n);this.#t=e.url;let d=s&&!r?V(s):void 0,l=d??{protocol:o,hostname:c,port:a},u=l.protocol==="https:";this.#n=u?new be.Agent({...ge,...r}):new j.Agent(ge),this.#n.on("free",h=>this.#a.set(h,z.now())),s&&r&&pe(this.#n,s,n),this.#r={...l,method:"POST",agent:this.#n},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#e={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#e["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:o,jobs:c,timeout:a=1e4}=n;o?.throwIfAborted();let d=this.#s+e,l=j.request({...this.#r,path:d,headers:this.#e,signal:o});r&&l.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&l.setHeader("Fairlead-Cell",encodeURIComponent(s));let h=$(()=>l.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),p=z.now();if(c?.some(x=>p-x.began>=tt)){let x=c.map(W=>Math.max(0,Math.floor(p-W.began)));l.setHeader("Fairlead-Age-Ms",x.join())}let y;try{y=await nt(l,t)}catch(x){throw this.#o(o?.aborted?p:1/0),o?.throwIfAborted(),this.#i(l,x)}finally{A(h)}return o?.throwIfAborted(),rt(y)}close(){this.#n.maxFreeSockets=0,this.#o(1/0)}#o(e){for(let t of Object.values(this.#n.freeSockets).flat())t&&(this.#a.get(t)??0)<=e&&t.destroy()}#i(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new b("unauthenticated",`the certificate of ${this.#t} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof M,s=`${r?"cannot connect to":"no answer from"} ${this.#t}: ${n}`;return new b("unavailable",s,{outcomeUnknown:!r,cause:t})}};function nt(i,e){return new Promise((t,n)=>{i.on("error",n).on("response",r=>{let s=[];r.on("data",o=>s.push(o)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),i.end(e)})}function rt({head:i,chunks:e}){let t=i.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=ae(he(s.details))}catch{let s=me(i.headers["retry-after"]??"",Date.now());r=Z(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function Z(i,e){let t=`${_} (${i}): check the address and any proxy`;return new b("unavailable",t,{outcomeUnknown:!0,...e})}var R=class{constructor(e,t={}){this.session=e;this.assignment=t}#t=new Map;get shared(){return this.assignment.mayShare===!0}route(e=this.assignment.cell){let t=this.#t.get(e);return t||this.#t.set(e,t=new Q(this,e)),t}},Q=class{constructor(e,t){this.visit=e;this.cell=t}ended=[];inFlight=new Set;sequence=0;extending=!1;toStart=[];starting=!1;extendedAt;get answeredSequence(){return Math.min(this.sequence+1,...this.inFlight)-1}};var we=1e4,st=100,ke=1e3,Se=(i="0s")=>1e3*parseFloat(i),F=class{constructor(e,t){this.transport=e;this.host=t}#t=0;#n=we;#r;#s=!1;async lease(e,t){this.#t===0&&await this.#e(t.signal);let{visit:n,accepting:r,draining:s}=this.host.ledger,{cell:o,group:c,unassigned:a}=n.assignment;if(a||e.slots<1)return(0,C.setTimeout)(Se(e.wait),{},{signal:t.signal});let{labels:d}=this.host.request,l=!r&&!s,u=n.shared?{shared:!0,labels:d,leaving:!r,busy:l}:{},h={...e,...u,floating:Boolean(o),group:c};return this.#r=h,this.#l(n,h,t)}async leave(){this.#s=!0;let{cell:e,unassigned:t,mayShare:n}=this.host.ledger.visit.assignment;if(!e&&!t&&!n)return;let r=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",r,{timeout:ke}).catch(m)}async#e(e){try{await this.#o(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=m(t);if(!(r.includes(_)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;this.#i({})}}async#a(){for(await(0,C.setTimeout)(this.#n);!this.#s;await(0,C.setTimeout)(this.#n))await this.#o().catch(m)}async#o(e){let{request:t,ledger:n}=this.host,r=Math.min(t.slots,n.occupied),{cell:s,group:o,mayShare:c}=n.visit.assignment,a=JSON.stringify({...t,slotsBusy:r,cell:s,group:o,shared:c}),d=await this.transport.post("FleetService/Assign",a,{signal:e}),l=Se(d.interval)||we,u=d.mayShare||Boolean(d.sharedGroup);this.#n=Math.max(st,u&&!c?0:l),this.#i(u?{mayShare:u,group:d.sharedGroup||void 0}:d)}#i(e){let{ledger:t,request:n}=this.host,[r,s]=[t.visit,this.#t===0],c=["cell","group","unassigned","mayShare"].every(a=>e[a]===r.assignment[a]);if(!(!s&&(c||t.draining))){if(e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#t++,t.visit=new R(n.session+(s?"":`-${this.#t}`),e),s)return void this.#a();this.#d(r),this.host.announce()}}async#d(e){let t=this.#r;if(this.#r=void 0,!t)return;let n=this.host.ledger.describe(e),r={...t,...n,sequence:t.sequence+1,wait:"0s",leaving:!0};await this.#l(e,r,{timeout:ke}).catch(m)}#l({session:e,assignment:t},n,r){let s=JSON.stringify({...n,session:e});return this.transport.post("WorkerService/Lease",s,{...r,cell:t.cell})}};var xe=require("node:events"),ve=require("node:http");async function Re(i,e){let t=(0,ve.createServer)(({url:s=""},o)=>{let c=e.get(s.split("?")[0]),a=c?c():`not found: use ${[...e.keys()].join(" or ")}`;o.writeHead(a?c?503:404:200,{"Content-Type":"text/plain"}),o.end(`${a??"ok"}\n`)});try{await(0,xe.once)(t.listen(i),"listening")}catch(s){throw v("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var ot=2,Te=64,Ee=1e3,at=250,ct=1e3,dt=250,ee=250,te=1e3,lt=10,B=class{constructor(e,t){this.capacity=e;this.visit=t}held=new Map;active=0;draining=!1;blocked=!1;heldUp=!1;slotLost=!1;freed=0;refusedAt;#t=new Set;#n=0;#r=new Map;#s=0;#e=0;#a=!1;grant({jobId:e,token:t},n,r,s){let o={jobId:e,token:t};this.held.set(f(o),{ref:o,route:n,expires:r,lease:s}),this.active++}end(e){let t=this.held.get(f(e));!t||t.ended||(t.ended=!0,this.active--,this.#e>0&&1e3*parseFloat(e.runTime??"")<te&&this.#e--,!e.success&&t.lease&&(e={...e,progress:t.progress,stepped:t.stepped}),t.route.ended.push(t.log?{...e,...t.log.fields}:e),this.#t.add(t.route))}noteRunTime(e,t){this.#s=1e3*parseFloat(t)<dt?e+ee:0}mayPrefetch(e){return!this.degraded&&(!this.visit.shared||e<this.#s)}pausePrefetch(e){this.#e=Math.max(this.#e,lt*e)}isHome(e){return e.visit===this.visit&&!this.visit.shared}markStalled(e){let t=[];for(let[n,r]of this.held)!r.ended||r.stalled||this.isHome(r.route)||e-(r.endedAt??=e)<at||this.#n>=ct||(r.stalled=!0,this.#n++,this.freed++,t.push(n));return t}describe(e){return{held:[...this.held.values()].filter(({route:n})=>n.visit===e).map(({ref:n,route:{cell:r},stalled:s})=>e.shared?{...n,cell:r,stalled:s}:n),reportSequence:e.route().answeredSequence}}get occupied(){return this.held.size-this.#n}get away(){return[...this.held.values()].filter(({route:t,stalled:n})=>t.visit!==this.visit&&!n).length}get degraded(){return this.slotLost||this.#e>0}get accepting(){return!this.draining&&!this.blocked&&!this.heldUp}get announcesDrain(){return this.draining&&this.active>0}get room(){return Math.max(0,this.capacity-this.occupied)}get leaseSize(){return Math.min(Ee,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.visit.shared?this.room>0&&this.refusedAt!==this.freed:this.room>0&&(this.#a||this.active===this.occupied)}nextRoute(e){for(let t of this.#t)if((e||t.ended.length>=Te||this.active===0)&&t.inFlight.size<ot)return t}openReport(e){let[t,n]=[0,0];for(let c of e.ended){if(n+=ut(c),t===Te||t>0&&n>1048576)break;t++}let r=e.ended.splice(0,t);e.ended.length===0&&this.#t.delete(e),e.inFlight.add(++e.sequence);let s=this.#o(e,r),o={sequence:e.sequence,outcomes:r,maxJobs:s};return this.#r.set(o,Math.max(0,r.length-s)),o}#o(e,t){if(!this.accepting||e.visit!==this.visit)return 0;let n=t.filter(s=>!this.#i(s)).length,r=this.capacity-this.occupied+n;if(this.visit.shared&&this.#n===0)for(let s of this.#r.values())r+=s;return Math.max(0,Math.min(r,this.visit.shared?n:Ee))}#i(e){return this.#n>0&&this.held.get(f(e))?.stalled===!0}closeReport(e,t,n){e.inFlight.delete(t.sequence),this.#r.delete(t),this.#a=n===0,this.freed+=t.outcomes.length;for(let r of t.outcomes)this.#i(r)&&this.#n--,this.held.delete(f(r))}};function ut({success:i,failure:e,checkpoint:t,log:n=""}){let r=i?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var ht=10;var D=class{constructor(e){this.bytesMax=e}#t="";#n=!1;#r=0;add(e){this.#t+=e,this.#r=0,this.#t.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#t,logTruncated:this.#n}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#t.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=ht-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#t),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#n||=t>0,this.#t=e.toString("utf8",t)}};var ne=require("node:os"),ft=1e3;function Ae(i){let e=-1/0,t=()=>{performance.now()-e<ft||(e=performance.now(),i())};try{let n=process;n.noDeprecation||(n.noDeprecation=!0);let{Signal:r}=n.binding("signal_wrap");for(let s of[ne.constants.signals.SIGINT,ne.constants.signals.SIGTERM]){let o=new r;o.onsignal=t,o.start(s)}}catch{}}var J=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#t=new Int32Array(e)}#t;#n=[];#r=0;#s=0;beat(){Atomics.add(this.#t,0,1)}start([e,t]){return Atomics.compareExchange(this.#t,e,t,-t)===t}waits([e,t]){return Atomics.load(this.#t,e)===t}get beats(){return Atomics.load(this.#t,0)}issue(){let e=this.#n.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#t,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#t,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#t,e,t,0)===t}discard([e]){Atomics.store(this.#t,e,0),this.#n.push(e)}};var _e=require("node:fs"),Oe=require("node:timers/promises");var Me=50,pt=2,mt=1e3,gt=1e3,H=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#t=e.offer.slots}failure;problem;#t;#n=new Map;#r=new Set;#s=new Set;#e=0;#a=0;#o=0;#i=Promise.resolve();get stuck(){return this.#n.size}get defiant(){for(let e of this.#s)e.ended&&this.#s.delete(e);return this.#s.size}get stillRunning(){return[...this.#n].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>t)}returned(e){let t=this.#n.size>0&&this.#n.get(f(e));t&&(this.#n.delete(f(e)),this.#r.add(t))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#o,this.#a]=[r===this.#a?this.#o+1:0,r],t.blocked=this.#o>=Me,this.#o===Me&&re("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:o}=s;!o||s.ended||(n.hasStarted(o.ticket)?this.#y(s,o,e):this.#f()&&this.takeBack(s))}this.#b(e),this.#l(),this.#g(e),this.#d()}#d(){let{stuck:e}=this;e>0&&(this.ledger.blocked||2*e>=this.#t)&&(this.failure??=`${e} of ${this.#t} slots are stuck: restart the worker`)}takeBack({ref:e,lease:t,ended:n}){return!t||n||!this.tickets.takeBack(t.ticket)?!1:(this.ledger.end({...e,release:{}}),!0)}async finish(){await this.#i,this.failure&&this.ledger.blocked&&this.kill(this.failure)}kill(e){re(`${e}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL")}#l(){for(let e of this.#r){let{ref:t,route:n}=e;this.ledger.held.has(f(t))||(this.#r.delete(e),this.ledger.grant(t,n,1/0),this.ledger.end({...t,release:{}}))}}#g(e){let{ledger:t}=this,n=[...t.held.values()].filter(o=>o.started&&!o.ended),r=({cancelled:o=1/0})=>e-o>=gt;t.slotLost=this.stuck>0||n.some(r),this.#x(n,e);let s=t.blocked&&n.length<this.#t;this.stuck+this.defiant>=this.#t?this.problem="all slots are stuck":this.problem=s?"the event loop is blocked":void 0}#x(e,t){let{blocked:n}=this.ledger;if(!(this.#c&&!n)){n&&e.some(r=>!r.cancelled)&&(this.#e=t);for(let r of e){let{lease:s,cancelled:o=1/0}=r,c=t-Math.max(o,this.#e);!s||this.#s.has(r)||c<=this.settings.timeoutGrace||(this.#s.add(r),this.#S(s,"is stuck after its cancellation"))}}}#f(){let{active:e,blocked:t,degraded:n}=this.ledger;return t||n&&e+this.stuck>this.#t}#b(e){let{ledger:t}=this,n=[...t.held.values()].filter(s=>!s.started&&!s.ended&&s.startTries===void 0);for(let s of n)s.queuedAt??=e;let r=n.some(({queuedAt:s=e})=>e-s>te);t.heldUp=this.#c&&(r||t.heldUp),!(!r&&!t.heldUp)&&t.pausePrefetch(n.filter(s=>this.takeBack(s)).length)}get#c(){return this.#o>pt}#y(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#c&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,o={error:s,timedOut:!0};this.ledger.end({...e.ref,failure:o,checkpoint:e.checkpoint?.state}),this.#n.set(f(t),{ref:e.ref,route:e.route,expires:1/0}),this.send({type:"stuck",key:f(t),error:s}),this.#S(t,"is stuck")}#S(e,t){let r=`the handler of ${`${e.jobId} (${e.operation}, tenant ${e.tenant})`} ${t}; its slot is out of service`;if(!this.ledger.blocked){let o="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${r}. ${o}`})}let s=o=>re(`${r}:\n${o}`);this.#i=this.#i.then(bt).then(s)}};function re(i){try{(0,_e.writeSync)(2,`fairlead: ${i}\n`)}catch{}}async function bt(){let i="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let o=s.callFrames.slice(0,30).map(({functionName:c,location:a})=>{let d=`${t.get(a.scriptId)}:${a.lineNumber+1}`;return`    at ${c||"<anonymous>"} (${d})`});r(o.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,Oe.setTimeout)(mt,i)]).finally(()=>{e.disconnect()})}catch{return i}}var U=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#t={since:0,ended:0,busy:0,heldMax:0};#n=0;#r=0;#s=0;#e=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#t;return this.#n>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#n-n),r.heldMax=Math.max(r.heldMax,t),this.#n=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#t;this.#t={since:e,ended:0,busy:0,heldMax:0};let s=this.#n-this.slots>Math.max(this.minimum,t),o=s&&this.#e;this.#e=s,o&&(this.#s=e+100*5*this.horizon);let c=t*this.horizon/Math.max(n,1e-6),a=Math.min(c,2*(r-this.slots),256),d=a>=1&&e>=this.#s?2**Math.floor(Math.log2(a)):0;return this.size=Math.max(this.minimum,d),o}};var{hasOwnProperty:Tn}=Object.prototype;var Ie=require("node:crypto"),q=(0,Ie.randomUUID)(),An=new RegExp(`"${q}(-?\\\\d+)"`,"g"),yt=/"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"|-?\\d[\\d.eE+-]*/g;function Le(i){if(!/\\d{16}/.test(i))return JSON.parse(i);let e=i.replace(yt,t=>/^-?\\d+$/.test(t)&&!Number.isSafeInteger(Number(t))?`"${q}${t}"`:t);return JSON.parse(e,(t,n)=>typeof n=="string"&&n.startsWith(q)?BigInt(n.slice(q.length)):n)}var wt=1e12,Pe="application/vnd.fairlead.result-error",kt=512;function St(i){return i?.json!==void 0?Le(i.json):i?.data===void 0?void 0:Buffer.from(i.data,"base64")}function $e(i){let e=Buffer.alloc(kt),t=e.write(i);return{data:e.toString("base64",0,t),contentType:Pe}}function Ne(i){let e=St(i?.result);return i?.result?.contentType===Pe?{result:void 0,resultError:String(e)}:{result:e,resultError:i?.resultError??""}}function xt(i,e){if(!Number.isFinite(e))throw v(i,`is ${e}: give milliseconds`);return e}function je(i,e){if(e!==void 0){if(xt(i,e)<=wt)return`${(e/1e3).toFixed(9)}s`;throw v(i,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var vt=1,Ce=3e3,Rt=1e3,Tt=1e4,Et=500,At=1e3,se=1e3,g=i=>O.parentPort?.postMessage(JSON.stringify(i)),S=i=>g({type:"log",level:"warn",message:i}),ie=class{constructor(e){this.settings=e;if(this.#s=new N(e.endpoint,e.cell),this.#e=new B(e.offer.slots+e.offer.prefetch,new R(this.#t)),this.#a=new U(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#o=new J(e.tickets),this.#i=new H(e,this.#e,this.#o,g),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#d=new F(this.#s,{request:{session:this.#t,worker:t,operations:n,classes:r,slots:s,labels:e.labels},ledger:this.#e,announce:()=>void(this.#e.draining||this.#h()),warn:S})}#t=(0,Fe.randomUUID)();#n=new I(S);#r=new L;#s;#e;#a;#o;#i;#d;#l=0;#g=0;#x=0;#f=0;#b=0;#c;#y;async start(){let{health:e,handlesSignals:t}=this.settings;t&&Ae(()=>{this.#g++,this.#m()});try{let n=e&&await Re(e,this.#S());n&&g({type:"log",level:"info",message:`health endpoint: ${n}/-/health`})}catch(n){return this.#m(m(n))}setInterval(()=>this.#J(),100),this.#u()}#S(){let e=()=>this.#i.failure??this.#i.problem,t=()=>e()??(this.#e.draining?"stopping":this.#n.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":{let{runTime:t}=e.outcomes[e.outcomes.length-1];t&&this.#e.noteRunTime(performance.now(),t);for(let n of e.outcomes)this.#i.returned(n),this.#e.end(n);return this.#u()}case"start":return this.#E(e.keys);case"progress":{let t=this.#e.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#e.held.get(e.key);t&&(t.used=e.resources);return}case"stepped":{let t=this.#e.held.get(e.key);t&&(t.stepped=!0);return}case"logged":{let t=this.#e.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new D(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#e.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#A(t.route)):void 0}case"stop":this.#l++,this.#m()}}#p(e,t){for(let n of e){let r=this.#e.held.get(n);r&&this.#i.takeBack(r)}e.length>0&&g({type:"recall",keys:e,reason:t})}#u(e=!1){let t=this.#e;this.#i.failure&&this.#m(),t.accepting&&this.#I();for(let r;r=t.nextRoute(e);)this.#N(r,t.openReport(r));if(t.nextRoute(!0)?this.#y??=setTimeout(()=>this.#u(!0),vt):(clearTimeout(this.#y),this.#y=void 0),this.#c)return;let n=performance.now()-this.#f;t.accepting&&(t.wantsLease||n>Tt)&&this.#h(),t.announcesDrain&&n>Ce&&this.#h()}#I(){let[e,t,n]=[this.#e,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let a=[...e.held].filter(([,d])=>!d.ended);this.#p(a.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#i.stuck,o=e.mayPrefetch(n)?t.size:0;e.capacity=s+o,e.visit.shared&&(r.prefetch=o),!(!(s!==r.slots||o!==r.prefetch)||e.occupied>e.capacity)&&(this.#c&&n-this.#f<Et||(Object.assign(r,{slots:s,prefetch:o}),this.#h()))}#T(){let e=this.#e;(this.#c||e.visit.shared||e.announcesDrain)&&this.#h()}async#h(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,[{offer:t},n]=[this.settings,this.#b=this.#e.away],r={...t,...this.#e.describe(this.#e.visit),slots:t.slots-n,prefetch:n>0?0:t.prefetch,maxJobs:this.#e.leaseSize,sequence:++this.#x,confirmsStarts:!0};try{if(this.#e.accepting)await this.#P(r,e);else{let s=this.#e.announcesDrain||void 0;s&&(this.#f=performance.now());let o={...r,maxJobs:1,wait:"0.001s",leaving:s};this.#w(await this.#_(o,{signal:e,timeout:se}))}}catch(s){e.aborted||m(s)}e.aborted||(this.#c=void 0,this.#u())}#L(){let[e,{offer:t}]=[this.#e,this.settings];return e.visit.shared?e.occupied>=t.slots?0:t.prefetch>0?ee:1/0:e.room>0?1/0:0}async#P(e,t){let[n,{freed:r}]=[this.#L(),this.#e];for(let s=0;;){let o=this.#f=performance.now(),a=this.settings.health&&this.#n.problem?0:Math.min(n,this.#r.ms),d={...e,wait:je("wait",a)};try{let l=await this.#_(d,{signal:t,timeout:a+1e4}),u=performance.now()-o;this.#r.answered(u),this.#w(l),this.#e.refusedAt=!l.leases&&n===0?r:void 0,!l.leases&&u<Math.min(1e3,a)/2&&await(0,E.setTimeout)(100);return}catch(l){let u=m(l);if(this.#r.wasCut(performance.now()-o,u))continue;await this.#O(++s,u)}}}async#$(e,t){for(let n=0;;)try{let r=await this.#R(e,{...t,honorsTenantSlotsMax:!0},{});if(r.results?.length===t.outcomes.length)return[r,n];throw Z("results are missing")}catch(r){let s=m(r);if(this.#e.isHome(e)){await this.#O(++n,s);continue}let{code:o,message:c}=s;if(o==="not_found"&&!c.includes(_)){let a={rejection:{code:o,message:c}};return[{results:t.outcomes.map(()=>a)},n]}++n===1&&S(`cannot report to cell ${e.cell}; trying again: ${c}`),t.maxJobs=0,await(0,E.setTimeout)(P(n,s.retryAfter))}}async#N(e,t){let[n,r]=await this.#$(e,t);for(let o of t.outcomes){let c=this.#e.held.get(f(o))?.lease?.ticket;c&&this.#o.discard(c)}this.#e.closeReport(e,t,n.leases?.length??0),n.results?.forEach(({rejection:o,state:c},a)=>{let d=t.outcomes[a];if(o&&this.#j(e,d,o),!d.failure)return;let l=f(d);if(this.#e.held.has(l))return;g({type:"answered",key:l,jobFailed:c==="JOB_STATE_FAILED",rejected:!!o})}),this.#w(n,e);let s=t.sequence<e.sequence;r>0&&s&&this.#e.isHome(e)&&this.#h(),this.#u()}#j(e,t,{reason:n,message:r,field:s}){let{jobId:o,token:c,release:a,wait:d,runTime:l}=t,u=t.success?.result&&!Ne(t.success).resultError;if(n==="BAD_FIELD"&&u&&!s?.includes("resources")){let y=`the server rejected the result: ${r}`;return S(`${o} succeeds without a result: ${y}`),this.#e.grant({jobId:o,token:c},e,1/0),this.#e.end({...t,success:{result:$e(y)}})}if(!a&&!d&&S(`the outcome of ${o} does not count: ${r}`),n!=="BAD_FIELD"||!l)return;let h={error:`the server rejected the result: ${r}`,fatal:!0};g({type:"log",level:"error",message:`${o} failed permanently: ${h.error}`}),this.#e.grant({jobId:o,token:c},e,1/0);let p=s?.includes("resources")?void 0:t.resources;this.#e.end({jobId:o,token:c,failure:h,resources:p})}#w({cancels:e=[],recalls:t=[],leases:n=[]},r){let s=this.#e;for(let a of e.map(f)){let d=s.held.get(a);!d||d.cancelled||(d.cancelled=performance.now(),this.#p([a],"cancelled"))}this.#p(t.map(f));let o=performance.now()+this.settings.leaseDuration,c=n.map(a=>Object.assign(a,{ticket:this.#o.issue()}));for(let a of c)s.grant(a,r??s.visit.route(a.cell),o,a),s.accepting||s.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&s.accepting&&g({type:"add",leases:c})}#v(e){let t=this.#e.held.get(e);if(t&&!t.ended)return t;g({type:"recall",keys:[e]})}#E(e){let t=new Set;for(let n of e){let r=this.#v(n);r&&(r.startTries??=0,r.route.toStart.push(n),t.add(r.route))}for(let n of t)this.#C(n)}async#C(e){if(!e.starting){for(e.starting=!0;e.toStart.length>0;){let n=e.toStart.splice(0,500).flatMap(r=>this.#v(r)??[]);n.length>0&&await this.#F(e,n).catch(m);for(let r of n){if(r.startTries===void 0)continue;let s=Math.min(P(++r.startTries),At);setTimeout(()=>this.#E([f(r.ref)]),s)}}e.starting=!1}}async#F(e,t){let[{leaseDuration:n},r]=[this.settings,performance.now()],s=t.map(({ref:d})=>({...d,unstarted:!0,start:!0})),o=Math.min(1e4,n/2),c=await this.#R(e,{extensions:s},{timeout:o});this.#w(c,e);let a=(c.starts??[]).map(f).filter(d=>{let l=this.#v(d),u=r+n;return l&&Object.assign(l,{startTries:void 0,queuedAt:void 0,expires:u})});a.length>0&&g({type:"confirmed",keys:a}),this.#u()}async#A(e){if(!e.extending){e.extending=!0;for(let t;(t=this.#B(e)).length>0;)await this.#D(e,t);e.extending=!1}}#M(){return[...this.#e.held.values(),...this.#i.stillRunning]}#B(e){let t=performance.now(),n=this.#M().filter(o=>o.route===e),r=Math.min(Ce,this.settings.leaseDuration/3),s=n.some(o=>o.checkpoint??o.canYield)?Rt:r;return t-(e.extendedAt??=t)<s?n.filter(o=>o.checkpoint?.awaited):(e.extendedAt=t,n)}async#D(e,t){let{leaseDuration:n}=this.settings,r=Math.min(1e4,n/3);for(;t.length>0;){let s=ce(t),[o,c]=[performance.now(),s.map(a=>a.checkpoint)];for(let a of c)a&&(a.awaited=!1);try{let a=s.map(de),d=await this.#R(e,{extensions:a},{timeout:r});this.#w(d,e);for(let l of s)l.expires=o+n;le(s,c,d,g)}catch(a){m(a);for(let d of s)d.log?.resend()}}}#J(){let e=performance.now()+100,n=this.#e.live.filter(s=>!s.ended&&s.expires<e).map(s=>f(s.ref));this.#p(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#e.accepting;this.#i.check(performance.now()),r&&!this.#e.accepting&&this.#T(),this.#i.failure&&this.#m();for(let s of new Set(this.#M().map(o=>o.route)))this.#A(s);this.#H(),this.#u()}#H(){let e=this.#e,t=e.markStalled(performance.now());t.length>0&&g({type:"stalled",keys:t}),this.#b>0&&this.#b!==e.away&&!e.draining&&this.#h()}async#m(e){let t=this.#e,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0;let o=performance.now()+r+s;this.#p([...n.keys()]),this.#T();let c=this.#d?.leave(),a=this.#i.failure!==void 0,d=()=>t.active===(a?this.#i.defiant:0);await this.#k(d,100,0),d()||S(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#k(d,r,0),this.#p([...n.keys()],"shutdown"),await this.#k(d,s,se),t.active>0&&S(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:h,lease:p,started:y=performance.now()}of n.values()){let x=Math.max(1,performance.now()-y),W=p?.atMostOnce?`${(x/1e3).toFixed(3)}s`:void 0;t.end({...u,release:{},runTime:W,checkpoint:h?.state})}await this.#k(()=>n.size===0&&!this.#c,1e4,se),await c,n.size>0&&S(`${n.size} outcomes were not reported; those jobs run again`);let l=this.#i.failure;await this.#i.finish(),g({type:"end",refusal:e&&{...e,message:e.message},stuck:l}),await this.#U(o)}async#U(e){for(await this.#k(()=>!1,e-performance.now(),0);this.#g===0||!this.#e.blocked;)await(0,E.setTimeout)(100);this.#i.kill("the worker was told to stop")}async#k(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)(this.#l>1||this.#g>1)&&(r=Math.min(r,performance.now()+n)),await(0,E.setTimeout)(100/10)}async#_(e,t){let n=()=>JSON.stringify({session:this.#t,...e}),r=await(this.#d?.lease(e,t)??this.#s.post("WorkerService/Lease",n(),t));return this.#n.answered(),r}async#R(e,t,n){let[r,{cell:s}]=[JSON.stringify({session:e.visit.session,...t}),e],o=await this.#s.post("WorkerService/Report",r,{...n,cell:s});return this.#n.answered(),o}async#O(e,t){this.#n.isFinal(performance.now(),t)&&this.#m(t),await(0,E.setTimeout)(P(e,t.retryAfter))}},Be=new ie(O.workerData);O.parentPort?.on("message",i=>Be.handle(JSON.parse(i)));Be.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
 }
 function onStopSignal(stop) {
   let [last, listening] = [-Infinity, true];
@@ -3659,7 +4082,8 @@ var OPTIONS6 = {
   attempt: true,
   lastCheckpoint: true,
   shouldYield: true,
-  signal: true
+  signal: true,
+  waits: true
 };
 var ATTEMPTS_DEFAULT = 25;
 var TIMEOUT_DEFAULT = "3600s";
@@ -3668,7 +4092,9 @@ var ignore = () => {
 };
 async function run(target, job, options = {}) {
   checkOptions("a test run", options, OPTIONS6);
-  const lease = await leaseOf(job, options);
+  const { records, supplied } = await supply(options.waits);
+  const family = { supplied, collected: [] };
+  const lease = { ...await leaseOf(job, options), waits: records };
   const { registry } = typeof target === "function" ? new Worker().on(job.operation, target) : target;
   if (!findHandler(registry.handlers, lease.operation)) {
     throw badField("operation", `${lease.operation} has no handler: add one with on()`);
@@ -3695,22 +4121,24 @@ async function run(target, job, options = {}) {
   if (options.signal?.aborted)
     cancel();
   options.signal?.addEventListener("abort", cancel);
-  const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore });
-  const { success, failure: failure2, release, ...rest2 } = await runner.run(task);
+  const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore }, family);
+  const { success, failure: failure2, release, wait, ...rest2 } = await runner.run(task);
   cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
   const failed2 = failure2 && isLikelyFinal(task, failure2) ? "failed" : "retry";
   await runner.conclude(key, failed2 === "failed");
   const delay = failure2?.retryAfter ?? release?.delay;
   return {
-    outcome: success ? "succeeded" : release ? "released" : failed2,
+    outcome: success ? "succeeded" : release ? "released" : wait ? "waiting" : failed2,
     ...decodeResult(success),
     error: task.error,
     delay: delay ? Math.round(1e3 * parseFloat(delay)) : void 0,
     progress,
     checkpoint: decodePayload(rest2.checkpoint ?? checkpoint),
     resources: { ...rest2.resources },
-    log: log.fields.log
+    log: log.fields.log,
+    wait: wait && decodeWait2(wait),
+    children: await Promise.all(family.collected.map(decodeChild))
   };
 }
 async function leaseOf(job, options) {
@@ -3759,7 +4187,7 @@ ${log}`)));
     keys,
     env: { FAIRLEAD_ADDR: addr, FAIRLEAD_TOKEN: keys.application },
     client: (tenant = "acme") => new Client({ addr, token: keys.application, tenant }),
-    working: (worker, body) => working(worker.redirected(addr, keys.worker), body),
+    working: (worker, body) => working(worker.redirected(addr, keys.worker, keys.application), body),
     async close() {
       child.kill();
       await closed;
@@ -3795,6 +4223,7 @@ export {
   Schedule,
   Snooze,
   Stopped,
+  Waiting,
   Worker,
   WorkerStuck,
   Yield,

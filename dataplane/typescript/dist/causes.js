@@ -23,10 +23,10 @@ function wrapped(error) {
 }
 /**
  * Returns the error that decides the attempt's outcome, if any. The outermost one counts. Within a
- * group the most severe one counts, and a real failure outweighs a Snooze or a Yield.
+ * group the most severe one counts, and a real failure outweighs a Snooze, a Yield or a wait.
  */
 function findControl(error, seen = new Map()) {
-    if ([task_1.Fatal, task_1.RetryAfter, task_1.Snooze, task_1.Yield].some((kind) => error instanceof kind)) {
+    if ([task_1.Fatal, task_1.RetryAfter, task_1.Snooze, task_1.Waiting, task_1.Yield].some((kind) => error instanceof kind)) {
         return error;
     }
     if (seen.has(error))

@@ -1,7 +1,7 @@
 "use strict";
 // What all tenants of a client share.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Channel = void 0;
+exports.Channel = exports.RETRY_FOR_DEFAULT = void 0;
 const errors_1 = require("./errors");
 const retry_1 = require("./retry");
 const submit_1 = require("./submit");
@@ -9,6 +9,8 @@ const timers_1 = require("./timers");
 const transport_1 = require("./transport");
 const turns_1 = require("./turns");
 const wait_1 = require("./wait");
+/** @internal */
+exports.RETRY_FOR_DEFAULT = 30000;
 /** The longest delay that setTimeout takes. */
 const TIMEOUT_MAX = 2 ** 31 - 1;
 class Channel {

@@ -96,7 +96,10 @@ export declare class Job<R = unknown> {
     info(options?: CallOptions & {
         logs?: boolean;
     }): Promise<JobInfo<R>>;
-    /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+    /**
+     * Wakes the job: ends its delay, backoff, snooze or wait for a wake-up. Resolves with false if it
+     * was in none of these. An early wake-up ends the job's next wait for one.
+     */
     runNow(options?: CallOptions): Promise<boolean>;
     /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
     cancel(options?: CallOptions): Promise<boolean>;

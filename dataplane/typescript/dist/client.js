@@ -27,7 +27,7 @@ class Client {
             return;
         }
         (0, errors_1.checkOptions)("a client", options, OPTIONS);
-        const retryFor = (0, errors_1.inRange)("retryFor", options.retryFor ?? 30000, 0, RETRY_FOR_MAX);
+        const retryFor = (0, errors_1.inRange)("retryFor", options.retryFor ?? channel_1.RETRY_FOR_DEFAULT, 0, RETRY_FOR_MAX);
         const endpoint = (0, endpoint_1.resolve)("application", options);
         this.#channel = new channel_1.Channel(endpoint, retryFor, (0, tracing_1.findTracing)(options.openTelemetry));
         this.#tenant ||= process.env.FAIRLEAD_TENANT || endpoint.tenant;
@@ -225,7 +225,10 @@ class Job {
         const { job } = await this.#channel.call(this.#tenant, "JobService/GetJob", request, rest);
         return (0, job_1.decodeJob)(job);
     }
-    /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+    /**
+     * Wakes the job: ends its delay, backoff, snooze or wait for a wake-up. Resolves with false if it
+     * was in none of these. An early wake-up ends the job's next wait for one.
+     */
     async runNow(options) {
         return (await this.#call("JobService/RunJobNow", options)).changed ?? false;
     }

@@ -31,7 +31,7 @@ var __importStar = (this && this.__importStar) || function (mod) {
     return result;
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Worker = exports.verifyWebhook = exports.InvalidWebhook = exports.testing = exports.Yield = exports.Stopped = exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Schedule = exports.outboxStatement = exports.insertOutbox = exports.operation = exports.WorkerStuck = exports.FairleadError = exports.JobFailed = exports.Job = exports.Client = exports.BatchError = exports.Batch = void 0;
+exports.Worker = exports.verifyWebhook = exports.InvalidWebhook = exports.testing = exports.Yield = exports.Waiting = exports.Stopped = exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Schedule = exports.outboxStatement = exports.insertOutbox = exports.operation = exports.WorkerStuck = exports.FairleadError = exports.JobFailed = exports.Job = exports.Client = exports.BatchError = exports.Batch = void 0;
 var batch_1 = require("./batch");
 Object.defineProperty(exports, "Batch", { enumerable: true, get: function () { return batch_1.Batch; } });
 var client_1 = require("./client");
@@ -54,6 +54,7 @@ Object.defineProperty(exports, "Fatal", { enumerable: true, get: function () { r
 Object.defineProperty(exports, "RetryAfter", { enumerable: true, get: function () { return task_1.RetryAfter; } });
 Object.defineProperty(exports, "Snooze", { enumerable: true, get: function () { return task_1.Snooze; } });
 Object.defineProperty(exports, "Stopped", { enumerable: true, get: function () { return task_1.Stopped; } });
+Object.defineProperty(exports, "Waiting", { enumerable: true, get: function () { return task_1.Waiting; } });
 Object.defineProperty(exports, "Yield", { enumerable: true, get: function () { return task_1.Yield; } });
 exports.testing = __importStar(require("./testing"));
 var webhook_1 = require("./webhook");

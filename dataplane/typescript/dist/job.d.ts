@@ -25,7 +25,7 @@ export interface JobOptions {
     attemptsMax?: number;
     /**
      * Fail instead of running again, even if the worker is lost. The job has one attempt. Only a
-     * handler's Snooze or Yield repeats it.
+     * handler's Snooze, Yield or wait repeats it.
      */
     atMostOnce?: boolean;
     /** The first and the longest backoff. A retry waits for a random time below its backoff. */
@@ -129,6 +129,19 @@ export interface AttemptInfo {
     /** The log was not kept, because the tenant was over a limit. */
     logDropped: boolean;
 }
+/** A wait that a job's handler has asked for. Without jobs and batches, it is for a wake-up. */
+export interface WaitInfo {
+    name: string;
+    jobIds: string[];
+    batchIds: string[];
+    result: "pending" | "finished" | "woken" | "timed_out";
+    startTime: Date | undefined;
+    timeoutTime: Date | undefined;
+    succeeded: number;
+    failed: number;
+    unfinished: number;
+}
+export declare function decodeWait(record: api.WaitRecord): WaitInfo;
 /** A job as it stood when the server answered. */
 export interface JobInfo<R = unknown> {
     id: string;
@@ -137,7 +150,7 @@ export interface JobInfo<R = unknown> {
     state: JobState;
     key: string;
     labels: Record<string, string>;
-    /** Only `Job.info` fetches it. */
+    /** Only `Job.info` and `Waited.jobs` fetch it. */
     payload: unknown;
     result: R | undefined;
     /** The result was dropped because the tenant's results outgrew their limit. */
@@ -159,6 +172,10 @@ export interface JobInfo<R = unknown> {
     uniqueKey: string;
     /** The job that replaced this one under its unique key, or empty. */
     replacedById: string;
+    /** The waits that its handler has asked for, oldest first. A list has only the last. */
+    waits: WaitInfo[];
+    /** `Job.runNow` was called, and no wait has used that wake-up yet. */
+    wakeUpPending: boolean;
 }
 export declare function decodeJob<R>(job: api.Job): JobInfo<R>;
 export {};

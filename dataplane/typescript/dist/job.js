@@ -24,7 +24,7 @@ var __importStar = (this && this.__importStar) || function (mod) {
     return result;
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.decodeJob = exports.toMessage = exports.checkedSpec = exports.withFields = exports.operation = void 0;
+exports.decodeJob = exports.decodeWait = exports.toMessage = exports.checkedSpec = exports.withFields = exports.operation = void 0;
 const errors_1 = require("./errors");
 const intact_1 = require("./intact");
 const schema_1 = require("./schema");
@@ -271,6 +271,20 @@ function decodeAttempt(attempt) {
         logDropped: attempt.logDropped ?? false,
     };
 }
+function decodeWait(record) {
+    return {
+        name: record.name ?? "",
+        jobIds: record.jobIds ?? [],
+        batchIds: record.batchIds ?? [],
+        result: wire.decodeEnum("WAIT_RESULT_", record.result ?? "WAIT_RESULT_PENDING"),
+        startTime: wire.decodeTime(record.startTime),
+        timeoutTime: wire.decodeTime(record.timeoutTime),
+        succeeded: Number(record.succeeded ?? 0),
+        failed: Number(record.failed ?? 0),
+        unfinished: Number(record.unfinished ?? 0),
+    };
+}
+exports.decodeWait = decodeWait;
 function decodeJob(job) {
     return {
         id: job.id,
@@ -294,6 +308,8 @@ function decodeJob(job) {
         sequence: job.sequence ?? "",
         uniqueKey: job.uniqueKey ?? "",
         replacedById: job.replacedByJobId ?? "",
+        waits: (job.waits ?? []).map(decodeWait),
+        wakeUpPending: job.wakeUpPending ?? false,
     };
 }
 exports.decodeJob = decodeJob;

@@ -1,4 +1,5 @@
 import { type JobSpec, type Progress } from "./job";
+import type { Child, EndedWaits, Wait } from "./rehearse-waits";
 import type { Handler } from "./task";
 import { Worker } from "./worker";
 export interface RunOptions {
@@ -11,11 +12,13 @@ export interface RunOptions {
     shouldYield?: boolean;
     /** Cancels the job. */
     signal?: AbortSignal;
+    /** The job's earlier waits by name, with how each ended or with its children. */
+    waits?: EndedWaits;
 }
 /** What a worker would have reported. */
 export interface RunResult<R = unknown> {
-    /** After "retry" and "released" the job would run again. */
-    outcome: "succeeded" | "failed" | "retry" | "released";
+    /** After "retry", "released" and "waiting" the job would run again. */
+    outcome: "succeeded" | "failed" | "retry" | "released" | "waiting";
     /** The result as the submitter would receive it. */
     result: R | undefined;
     /** Why the handler's return value would not be stored, although the job succeeds. */
@@ -30,6 +33,10 @@ export interface RunResult<R = unknown> {
     resources: Record<string, number>;
     /** The end of what the handler logged, whatever the outcome. */
     log: string;
+    /** What the handler waits for, with the outcome "waiting". */
+    wait: Wait | undefined;
+    /** The jobs that `waitFor` would have submitted. */
+    children: Child[];
 }
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a

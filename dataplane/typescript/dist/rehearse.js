@@ -7,6 +7,7 @@ const attempt_1 = require("./attempt");
 const errors_1 = require("./errors");
 const job_1 = require("./job");
 const log_1 = require("./log");
+const rehearse_waits_1 = require("./rehearse-waits");
 const runner_1 = require("./runner");
 const timers_1 = require("./timers");
 const wire_1 = require("./wire");
@@ -17,6 +18,7 @@ const OPTIONS = {
     lastCheckpoint: true,
     shouldYield: true,
     signal: true,
+    waits: true,
 };
 const ATTEMPTS_DEFAULT = 25;
 const TIMEOUT_DEFAULT = "3600s";
@@ -29,7 +31,9 @@ const ignore = () => { };
  */
 async function run(target, job, options = {}) {
     (0, errors_1.checkOptions)("a test run", options, OPTIONS);
-    const lease = await leaseOf(job, options);
+    const { records, supplied } = await (0, rehearse_waits_1.supply)(options.waits);
+    const family = { supplied, collected: [] };
+    const lease = { ...(await leaseOf(job, options)), waits: records };
     const { registry } = typeof target === "function" ? new worker_1.Worker().on(job.operation, target) : target;
     if (!(0, runner_1.findHandler)(registry.handlers, lease.operation)) {
         throw (0, errors_1.badField)("operation", `${lease.operation} has no handler: add one with on()`);
@@ -56,15 +60,15 @@ async function run(target, job, options = {}) {
     if (options.signal?.aborted)
         cancel();
     options.signal?.addEventListener("abort", cancel);
-    const runner = new runner_1.Runner(registry, { info: ignore, warn: ignore, error: ignore });
-    const { success, failure, release, ...rest } = await runner.run(task);
+    const runner = new runner_1.Runner(registry, { info: ignore, warn: ignore, error: ignore }, family);
+    const { success, failure, release, wait, ...rest } = await runner.run(task);
     cancelTimeout();
     options.signal?.removeEventListener("abort", cancel);
     const failed = failure && (0, runner_1.isLikelyFinal)(task, failure) ? "failed" : "retry";
     await runner.conclude(key, failed === "failed");
     const delay = failure?.retryAfter ?? release?.delay;
     return {
-        outcome: success ? "succeeded" : release ? "released" : failed,
+        outcome: success ? "succeeded" : release ? "released" : wait ? "waiting" : failed,
         ...(0, wire_1.decodeResult)(success),
         error: task.error,
         delay: delay ? Math.round(1000 * parseFloat(delay)) : undefined,
@@ -72,6 +76,8 @@ async function run(target, job, options = {}) {
         checkpoint: (0, wire_1.decodePayload)(rest.checkpoint ?? checkpoint),
         resources: { ...rest.resources },
         log: log.fields.log,
+        wait: wait && (0, rehearse_waits_1.decodeWait)(wait),
+        children: await Promise.all(family.collected.map(rehearse_waits_1.decodeChild)),
     };
 }
 exports.run = run;

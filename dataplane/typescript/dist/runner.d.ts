@@ -1,5 +1,6 @@
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
+import type { Family } from "./fan-out";
 import { type StandardSchema } from "./schema";
 import { type FailureHook, type Handler, type Middleware } from "./task";
 import type { Tracing } from "./tracing";
@@ -21,8 +22,9 @@ export declare function findHandler<H>(handlers: Map<string, H>, operation: stri
 export declare class Runner {
     #private;
     readonly log: Log;
+    private readonly family;
     private readonly tracing?;
-    constructor(registry: Registry, log: Log, tracing?: Tracing | undefined);
+    constructor(registry: Registry, log: Log, family: Family, tracing?: Tracing | undefined);
     /** Never rejects. */
     run(task: Attempt): Promise<Outcome>;
     abandon(task: Attempt, error: string): Promise<void>;

@@ -26,6 +26,7 @@ function findHandler(handlers, operation) {
 exports.findHandler = findHandler;
 class Runner {
     log;
+    family;
     tracing;
     #handlers = new Map();
     #hooks;
@@ -35,8 +36,9 @@ class Runner {
     #announcing = new Set();
     #keepingSlots = new Set();
     #hasEnded = false;
-    constructor(registry, log, tracing) {
+    constructor(registry, log, family, tracing) {
         this.log = log;
+        this.family = family;
         this.tracing = tracing;
         this.#hooks = registry.hooks;
         for (const [name, { handler, schema }] of registry.handlers) {
@@ -46,6 +48,7 @@ class Runner {
     }
     /** Never rejects. */
     run(task) {
+        task.family = this.family;
         const run = () => parent_1.runningJob.run(task.id, () => this.#run(task));
         return this.tracing ? this.tracing.process(task, run) : run();
     }

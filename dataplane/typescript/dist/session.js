@@ -352,7 +352,7 @@ class Session {
         this.#advance();
     }
     #refused(route, outcome, { reason, message, field }) {
-        const { jobId, token, release, runTime } = outcome;
+        const { jobId, token, release, wait, runTime } = outcome;
         const hasResult = outcome.success?.result && !(0, wire_1.decodeResult)(outcome.success).resultError;
         if (reason === "BAD_FIELD" && hasResult && !field?.includes("resources")) {
             const why = `the server rejected the result: ${message}`;
@@ -360,7 +360,7 @@ class Session {
             this.#ledger.grant({ jobId, token }, route, Infinity);
             return this.#ledger.end({ ...outcome, success: { result: (0, wire_1.encodeResultError)(why) } });
         }
-        if (!release)
+        if (!release && !wait)
             warn(`the outcome of ${jobId} does not count: ${message}`);
         if (reason !== "BAD_FIELD" || !runTime)
             return;

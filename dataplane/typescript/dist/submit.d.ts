@@ -8,7 +8,10 @@ export interface Caller {
     signal?: AbortSignal;
     /** For the jobs that have none. */
     traceparent?: string;
+    /** A job that a limit rejects is not sent again, because its caller must give up a slot. */
+    stopsAtLimit?: boolean;
 }
+export declare const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
 export declare class Submitter {
     #private;
     private readonly transport;

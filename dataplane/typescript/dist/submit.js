@@ -3,7 +3,7 @@
 // A submission with ordered jobs, such as those of a sequence, joins the queue only when the
 // earlier submissions with the same order keys have ended, after all their retries.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Submitter = void 0;
+exports.Submitter = exports.EARLIER_JOB_REJECTED = void 0;
 const node_crypto_1 = require("node:crypto");
 const api_1 = require("./api");
 const errors_1 = require("./errors");
@@ -12,10 +12,10 @@ const parent_1 = require("./parent");
 const retry_1 = require("./retry");
 const timers_1 = require("./timers");
 const transport_1 = require("./transport");
-const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
+exports.EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
 function afterRejection() {
     const message = "an earlier job of the same sequence or unique key was not accepted";
-    const reason = EARLIER_JOB_REJECTED;
+    const reason = exports.EARLIER_JOB_REJECTED;
     return new errors_1.FairleadError("aborted", `${message}: submit it first`, { reason });
 }
 /** Jobs of one caller that fit into one request. */
@@ -35,12 +35,13 @@ class Submission {
     signal;
     /** The verdicts of asynchronous schemas on the payloads, if there are any. */
     invalid;
+    #stopsAtLimit;
     #resendSize = Infinity;
     #resolve;
     /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
     #broken = new Set();
     /** `failed` has the order keys of the call's jobs that were not accepted. */
-    constructor(specs, size, { signal, traceparent }, failed, progress) {
+    constructor(specs, size, { signal, traceparent, stopsAtLimit = false }, failed, progress) {
         this.size = size;
         this.failed = failed;
         this.progress = progress;
@@ -48,6 +49,7 @@ class Submission {
         const began = timers_1.performance.now();
         const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
         this.signal = signal;
+        this.#stopsAtLimit = stopsAtLimit;
         this.pending = specs.map((spec, index) => {
             const { key, fields, order, traceparent: own } = spec;
             const parentId = (0, parent_1.parentOf)(spec);
@@ -124,7 +126,7 @@ class Submission {
                 this.#giveUp(now, job, last);
             }
             else if (job.order && this.failed.has(job.order)) {
-                this.#giveUp(now, job, last.reason === EARLIER_JOB_REJECTED ? last : afterRejection());
+                this.#giveUp(now, job, last.reason === exports.EARLIER_JOB_REJECTED ? last : afterRejection());
             }
         }
         this.pending = this.pending.filter(({ index }) => !this.results[index]);
@@ -142,6 +144,10 @@ class Submission {
         }
         else if ((0, retry_1.provesAbsence)(error)) {
             job.inDoubtUntil = undefined;
+        }
+        if (this.#stopsAtLimit && error.limit) {
+            this.gaveUp = error;
+            return false;
         }
         const worth = (0, retry_1.worthRetrying)(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now);
         if (!job.order)

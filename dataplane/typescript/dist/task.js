@@ -1,7 +1,7 @@
 "use strict";
 // What a handler gets, and what it may throw.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Yield = exports.Stopped = void 0;
+exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Waiting = exports.Yield = exports.Stopped = void 0;
 const brand_1 = require("./brand");
 const retry_after_1 = require("./retry-after");
 const wire_1 = require("./wire");
@@ -20,6 +20,18 @@ class Yield extends Error {
     name = "Yield";
 }
 exports.Yield = Yield;
+/** Ends the run of a handler that waits. It is no failure: a `catch` should throw it again. */
+class Waiting extends Error {
+    name = "Waiting";
+    /** @internal */
+    verdict;
+    /** @internal */
+    constructor(verdict) {
+        super(`the job waits for ${verdict.wait ? `"${verdict.wait.name}"` : "capacity"}`);
+        this.verdict = verdict;
+    }
+}
+exports.Waiting = Waiting;
 /** Throw it to fail the job now: no retry can help. */
 class Fatal extends Error {
     name = "Fatal";
@@ -59,6 +71,7 @@ const DELAY_MAX = 365 * 24 * 3600000;
 const bounded = (delay) => Math.min(Math.max(1, (0, wire_1.milliseconds)("delay", delay)), DELAY_MAX);
 (0, brand_1.brand)(Stopped, "Stopped");
 (0, brand_1.brand)(Yield, "Yield");
+(0, brand_1.brand)(Waiting, "Waiting");
 (0, brand_1.brand)(Fatal, "Fatal");
 (0, brand_1.brand)(RetryAfter, "RetryAfter", ({ delay }) => Number.isFinite(delay));
 (0, brand_1.brand)(Snooze, "Snooze", ({ delay }) => Number.isFinite(delay));

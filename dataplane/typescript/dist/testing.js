@@ -34,7 +34,7 @@ async function server({ args = [], binary } = {}) {
         keys,
         env: { FAIRLEAD_ADDR: addr, FAIRLEAD_TOKEN: keys.application },
         client: (tenant = "acme") => new client_1.Client({ addr, token: keys.application, tenant }),
-        working: (worker, body) => working(worker.redirected(addr, keys.worker), body),
+        working: (worker, body) => working(worker.redirected(addr, keys.worker, keys.application), body),
         async close() {
             child.kill();
             await closed;

@@ -94,8 +94,8 @@ class Tracing {
         safely(() => this.api.context.with(context, runOnce).catch(() => { }));
         const outcome = await runOnce();
         safely(() => {
-            const { success, failure } = outcome;
-            const verdict = success ? "success" : failure ? "failure" : "release";
+            const { success, failure, wait } = outcome;
+            const verdict = success ? "success" : failure ? "failure" : wait ? "wait" : "release";
             span.setAttributes({ "fairlead.outcome": verdict });
             if (failure)
                 fail(span, task.error, failure.error);

@@ -27,6 +27,7 @@ exports.Worker = void 0;
 const node_os_1 = require("node:os");
 const node_path_1 = require("node:path");
 const node_worker_threads_1 = require("node:worker_threads");
+const channel_1 = require("./channel");
 const endpoint_1 = require("./endpoint");
 const errors_1 = require("./errors");
 const health_1 = require("./health");
@@ -71,6 +72,8 @@ class Worker {
     /** @internal */
     registry = { handlers: new Map(), middleware: [], hooks: [] };
     #stop;
+    /** The options with which waits submit and read children. */
+    #childOptions;
     /** The worker looks for its server when it starts, in the same way as a `Client`. */
     constructor(options = {}) {
         (0, errors_1.checkOptions)("a worker", options, OPTIONS);
@@ -79,7 +82,7 @@ class Worker {
         if (options.classes?.length === 0) {
             throw (0, errors_1.badField)("classes", "is empty: give at least one, or leave it out for both");
         }
-        this.#options = options;
+        this.#options = this.#childOptions = options;
         this.#settings = {
             cell: options.cell ?? env.text("FAIRLEAD_WORKER_CELL"),
             labels: options.labels
@@ -167,9 +170,10 @@ class Worker {
         this.#stop?.();
     }
     /** @internal Returns a worker with the same handlers for another server. */
-    redirected(addr, token) {
+    redirected(addr, token, childToken) {
         const copy = new Worker({ ...this.#options, addr, token, cell: "" });
         copy.registry = this.registry;
+        copy.#childOptions = { ...this.#options, addr, token: childToken };
         return copy;
     }
     async #work(handlesSignals) {
@@ -177,7 +181,12 @@ class Worker {
         const offer = { ...this.#settings.offer, operations };
         const endpoint = (0, endpoint_1.resolve)("worker", this.#options);
         const log = logTo(this.#options.logger);
-        const runner = new runner_1.Runner(this.registry, log, (0, tracing_1.findTracing)(this.#options.openTelemetry));
+        const tracing = (0, tracing_1.findTracing)(this.#options.openTelemetry);
+        // The key is the worker's own, except under `fairlead dev`, whose worker key cannot submit.
+        let channel;
+        const childEndpoint = () => (0, endpoint_1.resolve)("application", this.#childOptions);
+        const connect = () => (channel ??= new channel_1.Channel(childEndpoint(), channel_1.RETRY_FOR_DEFAULT, tracing));
+        const runner = new runner_1.Runner(this.registry, log, { connect }, tracing);
         const tickets = new tickets_1.Tickets();
         const settings = { ...this.#settings, offer, endpoint, handlesSignals };
         const thread = startSession({ ...settings, tickets: tickets.buffer });
@@ -203,6 +212,7 @@ class Worker {
             slots.drain("shutdown");
             await thread.terminate();
             await runner.concludeAll();
+            channel?.close();
         }
     }
 }

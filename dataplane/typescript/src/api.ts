@@ -68,6 +68,27 @@ export interface Job {
   sequence?: string;
   uniqueKey?: string;
   replacedByJobId?: string;
+  waits?: WaitRecord[];
+  wakeUpPending?: boolean;
+}
+
+export interface Wait {
+  name: string;
+  jobIds: string[];
+  batchIds: string[];
+  timeout?: string;
+}
+
+export interface WaitRecord {
+  name?: string;
+  jobIds?: string[];
+  batchIds?: string[];
+  result?: string;
+  startTime?: string;
+  timeoutTime?: string;
+  succeeded?: string;
+  failed?: string;
+  unfinished?: string;
 }
 
 export interface Attempt {
@@ -111,6 +132,7 @@ export interface Lease extends LeaseRef {
   tenantSlotsMax?: number;
   reportUsageEvery?: Record<string, number>;
   sequence?: string;
+  waits?: WaitRecord[];
 }
 
 export interface Outcome extends LeaseRef {
@@ -118,6 +140,7 @@ export interface Outcome extends LeaseRef {
   success?: { result?: Payload };
   failure?: { error: string; fatal?: boolean; retryAfter?: string; timedOut?: boolean };
   release?: { delay?: string };
+  wait?: Wait;
   progress?: { fraction: number; text: string };
   stepped?: boolean;
   runTime?: string;

@@ -1,7 +1,7 @@
 // Reads what a handler threw, including the errors inside it.
 
 import { inspect } from "node:util";
-import { Fatal, RetryAfter, Snooze, Yield } from "./task";
+import { Fatal, RetryAfter, Snooze, Waiting, Yield } from "./task";
 
 export const ERROR_LENGTH_MAX = 8 << 10;
 /** How many errors of one chain or group a failure shows. */
@@ -21,14 +21,14 @@ function wrapped(error: any): unknown[] {
   return [error?.cause, ...group, ...suppressed].filter((inner) => inner != null);
 }
 
-type Control = Fatal | RetryAfter | Snooze | Yield;
+type Control = Fatal | RetryAfter | Snooze | Waiting | Yield;
 
 /**
  * Returns the error that decides the attempt's outcome, if any. The outermost one counts. Within a
- * group the most severe one counts, and a real failure outweighs a Snooze or a Yield.
+ * group the most severe one counts, and a real failure outweighs a Snooze, a Yield or a wait.
  */
 export function findControl(error: unknown, seen = new Map<unknown, Control | undefined>()) {
-  if ([Fatal, RetryAfter, Snooze, Yield].some((kind) => error instanceof kind)) {
+  if ([Fatal, RetryAfter, Snooze, Waiting, Yield].some((kind) => error instanceof kind)) {
     return error as Control;
   }
   if (seen.has(error)) return seen.get(error);

@@ -11,6 +11,9 @@ import { Transport } from "./transport";
 import { Turns } from "./turns";
 import { Waiter } from "./wait";
 
+/** @internal */
+export const RETRY_FOR_DEFAULT = 30_000;
+
 /** The longest delay that setTimeout takes. */
 const TIMEOUT_MAX = 2 ** 31 - 1;
 

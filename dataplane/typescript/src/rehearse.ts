@@ -6,6 +6,8 @@ import { badField, checkOptions, inRange, type Names } from "./errors";
 import { type JobSpec, type Progress, toMessage } from "./job";
 import { Tail } from "./log";
 import type { ToSession } from "./messages";
+import { decodeChild, decodeWait, supply } from "./rehearse-waits";
+import type { Child, EndedWaits, Wait } from "./rehearse-waits";
 import { findHandler, isLikelyFinal, Runner } from "./runner";
 import type { Handler } from "./task";
 import { startTimeout } from "./timers";
@@ -22,6 +24,8 @@ export interface RunOptions {
   shouldYield?: boolean;
   /** Cancels the job. */
   signal?: AbortSignal;
+  /** The job's earlier waits by name, with how each ended or with its children. */
+  waits?: EndedWaits;
 }
 
 const OPTIONS: Names<RunOptions> = {
@@ -30,12 +34,13 @@ const OPTIONS: Names<RunOptions> = {
   lastCheckpoint: true,
   shouldYield: true,
   signal: true,
+  waits: true,
 };
 
 /** What a worker would have reported. */
 export interface RunResult<R = unknown> {
-  /** After "retry" and "released" the job would run again. */
-  outcome: "succeeded" | "failed" | "retry" | "released";
+  /** After "retry", "released" and "waiting" the job would run again. */
+  outcome: "succeeded" | "failed" | "retry" | "released" | "waiting";
   /** The result as the submitter would receive it. */
   result: R | undefined;
   /** Why the handler's return value would not be stored, although the job succeeds. */
@@ -50,6 +55,10 @@ export interface RunResult<R = unknown> {
   resources: Record<string, number>;
   /** The end of what the handler logged, whatever the outcome. */
   log: string;
+  /** What the handler waits for, with the outcome "waiting". */
+  wait: Wait | undefined;
+  /** The jobs that `waitFor` would have submitted. */
+  children: Child[];
 }
 
 const ATTEMPTS_DEFAULT = 25;
@@ -68,7 +77,9 @@ export async function run<R>(
   options: RunOptions = {},
 ): Promise<RunResult<R>> {
   checkOptions("a test run", options, OPTIONS);
-  const lease = await leaseOf(job, options);
+  const { records, supplied } = await supply(options.waits);
+  const family = { supplied, collected: [] };
+  const lease = { ...(await leaseOf(job, options)), waits: records };
   const { registry } =
     typeof target === "function" ? new Worker().on(job.operation, target) : target;
   if (!findHandler(registry.handlers, lease.operation)) {
@@ -92,8 +103,8 @@ export async function run<R>(
   const cancelTimeout = startTimeout(() => task.stop("timed_out"), task.timeout);
   if (options.signal?.aborted) cancel();
   options.signal?.addEventListener("abort", cancel);
-  const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore });
-  const { success, failure, release, ...rest } = await runner.run(task);
+  const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore }, family);
+  const { success, failure, release, wait, ...rest } = await runner.run(task);
   cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
 
@@ -101,7 +112,7 @@ export async function run<R>(
   await runner.conclude(key, failed === "failed");
   const delay = failure?.retryAfter ?? release?.delay;
   return {
-    outcome: success ? "succeeded" : release ? "released" : failed,
+    outcome: success ? "succeeded" : release ? "released" : wait ? "waiting" : failed,
     ...decodeResult<R>(success),
     error: task.error,
     delay: delay ? Math.round(1000 * parseFloat(delay)) : undefined,
@@ -109,6 +120,8 @@ export async function run<R>(
     checkpoint: decodePayload(rest.checkpoint ?? checkpoint),
     resources: { ...rest.resources },
     log: log.fields.log,
+    wait: wait && decodeWait(wait),
+    children: await Promise.all(family.collected.map(decodeChild)),
   };
 }
 

@@ -4,6 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
 import { describe } from "./causes";
+import type { Family } from "./fan-out";
 import { runningJob } from "./parent";
 import { type StandardSchema, validate } from "./schema";
 import { Fatal, type FailureHook, type Handler, type Middleware } from "./task";
@@ -56,7 +57,12 @@ export class Runner {
   readonly #keepingSlots = new Set<string>();
   #hasEnded = false;
 
-  constructor(registry: Registry, readonly log: Log, private readonly tracing?: Tracing) {
+  constructor(
+    registry: Registry,
+    readonly log: Log,
+    private readonly family: Family,
+    private readonly tracing?: Tracing,
+  ) {
     this.#hooks = registry.hooks;
     for (const [name, { handler, schema }] of registry.handlers) {
       const inner = schema ? validating(schema, handler) : handler;
@@ -66,6 +72,7 @@ export class Runner {
 
   /** Never rejects. */
   run(task: Attempt): Promise<Outcome> {
+    task.family = this.family;
     const run = () => runningJob.run(task.id, () => this.#run(task));
     return this.tracing ? this.tracing.process(task, run) : run();
   }

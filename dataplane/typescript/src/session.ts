@@ -327,7 +327,7 @@ class Session {
   }
 
   #refused(route: Route, outcome: Outcome, { reason, message, field }: Rejection): void {
-    const { jobId, token, release, runTime } = outcome;
+    const { jobId, token, release, wait, runTime } = outcome;
     const hasResult = outcome.success?.result && !decodeResult(outcome.success).resultError;
     if (reason === "BAD_FIELD" && hasResult && !field?.includes("resources")) {
       const why = `the server rejected the result: ${message}`;
@@ -336,7 +336,7 @@ class Session {
       return this.#ledger.end({ ...outcome, success: { result: encodeResultError(why) } });
     }
 
-    if (!release) warn(`the outcome of ${jobId} does not count: ${message}`);
+    if (!release && !wait) warn(`the outcome of ${jobId} does not count: ${message}`);
     if (reason !== "BAD_FIELD" || !runTime) return;
     // Otherwise the lease would expire, and the job run again to the same end. The replacement has
     // no run time, so it is not replaced in turn.

@@ -17,6 +17,8 @@ export interface Caller {
   signal?: AbortSignal;
   /** For the jobs that have none. */
   traceparent?: string;
+  /** A job that a limit rejects is not sent again, because its caller must give up a slot. */
+  stopsAtLimit?: boolean;
 }
 
 /** A job's JSON text, its order key, and when the application asked to submit it. */
@@ -43,7 +45,7 @@ interface CallProgress {
   acceptedAt: number;
 }
 
-const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
+export const EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED";
 
 function afterRejection(): FairleadError {
   const message = "an earlier job of the same sequence or unique key was not accepted";
@@ -65,6 +67,7 @@ class Submission {
   readonly signal?: AbortSignal;
   /** The verdicts of asynchronous schemas on the payloads, if there are any. */
   readonly invalid?: Promise<(FairleadError | undefined)[]>;
+  readonly #stopsAtLimit: boolean;
   #resendSize = Infinity;
   #resolve!: () => void;
   /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
@@ -74,7 +77,7 @@ class Submission {
   constructor(
     specs: JobSpec[],
     readonly size: number,
-    { signal, traceparent }: Caller,
+    { signal, traceparent, stopsAtLimit = false }: Caller,
     private readonly failed: Set<string>,
     readonly progress: CallProgress,
   ) {
@@ -82,6 +85,7 @@ class Submission {
     const began = performance.now();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
+    this.#stopsAtLimit = stopsAtLimit;
     this.pending = specs.map((spec, index) => {
       const { key, fields, order, traceparent: own } = spec;
       const parentId = parentOf(spec);
@@ -176,6 +180,11 @@ class Submission {
       job.inDoubtUntil ??= this.until;
     } else if (provesAbsence(error)) {
       job.inDoubtUntil = undefined;
+    }
+
+    if (this.#stopsAtLimit && error.limit) {
+      this.gaveUp = error;
+      return false;
     }
 
     const worth = worthRetrying(error, Math.min(this.until, job.inDoubtUntil ?? Infinity) - now);

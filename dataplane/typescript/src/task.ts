@@ -1,7 +1,8 @@
 // What a handler gets, and what it may throw.
 
+import type { Outcome } from "./api";
 import { brand } from "./brand";
-import type { JobClass, JobSpec } from "./job";
+import type { JobClass, JobInfo, JobSpec } from "./job";
 import type { Logger } from "./log";
 import { headerDelay } from "./retry-after";
 import { milliseconds } from "./wire";
@@ -27,6 +28,38 @@ export interface Failure {
 export type FailureHook = (failure: Failure) => unknown;
 
 export type Step<C> = (cursor: C) => C | null | void | PromiseLike<C | null | void>;
+
+type Jobs = Iterable<JobSpec> | AsyncIterable<JobSpec>;
+
+/** Makes the children of a wait. It may be async, a generator or both. */
+export type Children = () => Jobs | PromiseLike<Jobs>;
+
+export interface WaitOptions {
+  /** Jobs of the task's class, as ids or handles. */
+  jobs?: Iterable<string | { readonly id: string }>;
+  /** Closed job batches of the task's class, as ids or handles. */
+  batches?: Iterable<string | { readonly id: string }>;
+  /** The longest wait in milliseconds, at most 365 days. It cancels no job. */
+  timeout?: number;
+}
+
+/** The result of a wait that has ended. It counts the jobs by their state at that time. */
+export interface Waited {
+  readonly succeeded: number;
+  /** Every final state but succeeded counts as failed. */
+  readonly failed: number;
+  /** Only a timeout leaves jobs unfinished. */
+  readonly unfinished: number;
+  /** `Job.runNow` ended the wait. */
+  readonly woken: boolean;
+  readonly timedOut: boolean;
+  /**
+   * Yields the jobs that were waited for, as they are now, with their payloads and results. The
+   * order is not that of their submission. The worker's API key needs the scope `read`. Rejects
+   * with the code not_found if some of the jobs are no longer kept.
+   */
+  jobs<R = unknown>(): AsyncGenerator<JobInfo<R>>;
+}
 
 /** One attempt at a job. */
 export interface Task<P = unknown> {
@@ -101,6 +134,34 @@ export interface Task<P = unknown> {
    * `step` always gets the cursor as JSON returns it, so a Date arrives as a string.
    */
   iterate<C>(first: C, step: Step<C>): Promise<void>;
+  /**
+   * Submits the jobs that `children` returns, and gives up the slot until all have finished.
+   *
+   * The call rejects with `Waiting`, which ends this run without using an attempt. When the wait is
+   * over, the handler runs again from the top with its checkpoint, and the call with the same name
+   * resolves with the result. The name has 1 to 64 letters, digits and . _ : -, and is unique
+   * within the job.
+   *
+   * The children get this job's tenant and class, and are cancelled with it. `children` is called
+   * again only if a run ends before all are submitted. A child without a key gets one from its
+   * operation and payload, so make the same payloads in each run, in any order. If the tenant's
+   * backlog is full or its rate limit is reached, the job snoozes and then continues. An invalid
+   * child fails the job permanently. The worker's API key needs the scope `submit`.
+   */
+  waitFor(name: string, children: Children, options?: { timeout?: number }): Promise<Waited>;
+  /**
+   * Gives up the slot until the given jobs and batches have finished. It works like `waitFor`, but
+   * does no I/O and throws `Waiting` at once. Empty lists return at once.
+   *
+   * Without `jobs` and `batches`, it waits until `Job.runNow` wakes this job. Anybody may do that,
+   * so check your own condition in a loop. Such a wait returns its result once in each run, and
+   * then waits again:
+   *
+   *     while (!(await approved(task.id))) {
+   *       if (task.wait("approval", { timeout: DAY }).timedOut) throw new Fatal("not approved");
+   *     }
+   */
+  wait(name: string, options?: WaitOptions): Waited;
 }
 
 export type StopReason = "cancelled" | "timed_out" | "lease_lost" | "shutdown";
@@ -117,6 +178,19 @@ export class Stopped extends Error {
 /** Throw it to give the slot back and resume from the last checkpoint. No attempt is spent. */
 export class Yield extends Error {
   override name = "Yield";
+}
+
+/** Ends the run of a handler that waits. It is no failure: a `catch` should throw it again. */
+export class Waiting extends Error {
+  override readonly name = "Waiting";
+  /** @internal */
+  readonly verdict: Pick<Outcome, "wait" | "release">;
+
+  /** @internal */
+  constructor(verdict: Pick<Outcome, "wait" | "release">) {
+    super(`the job waits for ${verdict.wait ? `"${verdict.wait.name}"` : "capacity"}`);
+    this.verdict = verdict;
+  }
 }
 
 /** Throw it to fail the job now: no retry can help. */
@@ -166,6 +240,7 @@ const bounded = (delay: number) => Math.min(Math.max(1, milliseconds("delay", de
 
 brand(Stopped, "Stopped");
 brand(Yield, "Yield");
+brand(Waiting, "Waiting");
 brand(Fatal, "Fatal");
 brand(RetryAfter, "RetryAfter", ({ delay }) => Number.isFinite(delay));
 brand(Snooze, "Snooze", ({ delay }) => Number.isFinite(delay));

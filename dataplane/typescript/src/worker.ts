@@ -1,6 +1,7 @@
 import { cpus, hostname } from "node:os";
 import { join } from "node:path";
 import { Worker as Thread } from "node:worker_threads";
+import { Channel, RETRY_FOR_DEFAULT } from "./channel";
 import { CONNECTION_OPTIONS, type ConnectionOptions, resolve } from "./endpoint";
 import { badField, checkOptions, FairleadError, inRange, type Names, WorkerStuck } from "./errors";
 import { parseListen } from "./health";
@@ -122,6 +123,8 @@ export class Worker {
   /** @internal */
   registry: Registry = { handlers: new Map(), middleware: [], hooks: [] };
   #stop?: () => void;
+  /** The options with which waits submit and read children. */
+  #childOptions: ConnectionOptions;
 
   /** The worker looks for its server when it starts, in the same way as a `Client`. */
   constructor(options: WorkerOptions = {}) {
@@ -139,7 +142,7 @@ export class Worker {
     if (options.classes?.length === 0) {
       throw badField("classes", "is empty: give at least one, or leave it out for both");
     }
-    this.#options = options;
+    this.#options = this.#childOptions = options;
     this.#settings = {
       cell: options.cell ?? env.text("FAIRLEAD_WORKER_CELL"),
       labels: options.labels
@@ -232,9 +235,10 @@ export class Worker {
   }
 
   /** @internal Returns a worker with the same handlers for another server. */
-  redirected(addr: string, token: string): Worker {
+  redirected(addr: string, token: string, childToken: string): Worker {
     const copy = new Worker({ ...this.#options, addr, token, cell: "" });
     copy.registry = this.registry;
+    copy.#childOptions = { ...this.#options, addr, token: childToken };
     return copy;
   }
 
@@ -243,7 +247,14 @@ export class Worker {
     const offer = { ...this.#settings.offer, operations };
     const endpoint = resolve("worker", this.#options);
     const log = logTo(this.#options.logger);
-    const runner = new Runner(this.registry, log, findTracing(this.#options.openTelemetry));
+    const tracing = findTracing(this.#options.openTelemetry);
+
+    // The key is the worker's own, except under `fairlead dev`, whose worker key cannot submit.
+    let channel: Channel | undefined;
+    const childEndpoint = () => resolve("application", this.#childOptions);
+    const connect = () => (channel ??= new Channel(childEndpoint(), RETRY_FOR_DEFAULT, tracing));
+    const runner = new Runner(this.registry, log, { connect }, tracing);
+
     const tickets = new Tickets();
     const settings = { ...this.#settings, offer, endpoint, handlesSignals };
     const thread = startSession({ ...settings, tickets: tickets.buffer });
@@ -268,6 +279,7 @@ export class Worker {
       slots.drain("shutdown");
       await thread.terminate();
       await runner.concludeAll();
+      channel?.close();
     }
   }
 }

@@ -74,6 +74,8 @@ func TestConformance(t *testing.T) {
 		"tenant budget":  {run: iterationKeepsToItsBudget("5 calls/s per tenant")},
 		"ample budget":   {run: iterationWithinItsBudgetDoesNotYield},
 		"blocked loop":   {run: blockedWorkerHoldsNoOtherJobs},
+		"crashed parent": {run: crashedParentSubmitsNothingTwice},
+		"child scopes":   {run: childrenNeedScopes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !c.sample {

@@ -258,6 +258,9 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 			return err
 		}
 	}
+	if req.Waits {
+		addWaitHandlers(r)
+	}
 	if req.Prefix != "" {
 		worker.HandleResult(r, req.Prefix, func(_ context.Context, j *worker.Job[any]) (any, error) {
 			return j.Operation, nil
@@ -281,8 +284,8 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 	}
 	w, err := worker.New(worker.Config{
 		HealthListen: settings.HealthListen, Middleware: []worker.Middleware{announce},
-		OnFailure: failureHook,
-		Client:    settings.Client, Cell: req.Cell, Name: req.Name, Slots: req.Slots,
+		OnFailure: failureHook, ChildToken: settings.ChildToken,
+		Client: settings.Client, Cell: req.Cell, Name: req.Name, Slots: req.Slots,
 		LeaseDuration: seconds(req.Lease), DrainTimeout: seconds(req.Drain), StopGrace: patience,
 		StopAtLeaseEnd: req.StopAtLeaseEnd, TimeoutGrace: seconds(req.TimeoutGrace),
 	}, r)

@@ -50,6 +50,8 @@ type request struct {
 	// Prefix is a further entry of a worker's offer. Its handler returns the job's operation.
 	Prefix string `json:"prefix,omitempty"`
 	Name   string `json:"name,omitempty"` // of a worker
+	// Waits adds the operations of [addWaitHandlers] to a worker.
+	Waits bool `json:"waits"`
 
 	Jobs []job    `json:"jobs,omitempty"`
 	IDs  []string `json:"ids,omitempty"`

@@ -388,6 +388,10 @@ def work() -> None:
     worker.on("pages")(pages_async if ASYNC else pages)
     on(DEFINED, defined)
     on("doomed", doomed)
+    if REQUEST["waits"]:
+        import waits
+
+        waits.add_handlers(worker, ASYNC, emit)
     if "prefix" in REQUEST:
         on(REQUEST["prefix"], lambda task: task.operation)
     for i in range(REQUEST["offers"]):

@@ -1,0 +1,50 @@
+package sdk
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// TestCommandWaits runs a program and a service that wait for a wake-up, and then
+// return its record.
+func TestCommandWaits(t *testing.T) {
+	harness.NeedCluster(t)
+	harness.NeedSignals(t)
+	t.Parallel()
+	const approval = `{"name":"approval","timeout":"3600s"}`
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if last := req.Header.Get("Fairlead-Last-Wait"); last != "" {
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprint(w, last)
+			return
+		}
+		w.Header().Set("Fairlead-Wait", approval)
+		w.WriteHeader(http.StatusAccepted)
+	}))
+	defer service.Close()
+
+	r := newRig(t, "")
+	for operation, flags := range map[string][]string{
+		"service": {"--http", service.URL, "--allow-plain-http", "--allow-private-address"},
+		"program": {"--exec", `printenv FAIRLEAD_LAST_WAIT || { cat >"$FAIRLEAD_WAIT_FILE"; exit 99; }`},
+	} {
+		cmd := command(t, harness.Binary(t), append([]string{"worker", "--operation", operation}, flags...)...)
+		cmd.Env = []string{"FAIRLEAD_ADDR=" + r.server.Addr(), "FAIRLEAD_TOKEN=" + r.key("worker")}
+		harness.Start(t, operation, cmd)
+
+		id := r.submitDirectly(job{Operation: operation, JSON: approval, Attempts: 1})
+		r.waitsAfter(id, 1)
+		r.wake(id)
+
+		var record fairleadv1.WaitRecord
+		must(t, protojson.Unmarshal([]byte(r.reaches(id, "succeeded").GetResult().GetJson()), &record))
+		equal(t, "the result", record.GetResult(), fairleadv1.WaitResult_WAIT_RESULT_WOKEN)
+	}
+}

@@ -2999,8 +2999,9 @@ var Waits = class {
   wait(name, options = {}) {
     const begun = fatalIfInvalid(() => {
       checkOptions("a wait", options, { jobs: true, batches: true, timeout: true });
-      const given = { jobIds: ids("jobs", options.jobs), batchIds: ids("batches", options.batches) };
-      const hasTargets = options.jobs !== void 0 || options.batches !== void 0;
+      const { jobs, batches } = options;
+      const given = { jobIds: ids("jobs", jobs), batchIds: ids("batches", batches) };
+      const hasTargets = jobs !== void 0 || batches !== void 0;
       const kind = this.#kindOf(name, given, hasTargets ? "given jobs" : "a wake-up");
       const record = this.#find(name, kind);
       if (record && record.result !== "pending")
@@ -3406,7 +3407,7 @@ function failure(text2, more) {
   return { failure: { error: clip(text2, ERROR_LENGTH_MAX), ...more } };
 }
 
-// src/rehearse-waits.ts
+// src/supplied-waits.ts
 function decodeWait2({ timeout, ...rest2 }) {
   return { ...rest2, timeout: timeout ? Math.round(1e3 * parseFloat(timeout)) : void 0 };
 }

@@ -1,5 +1,5 @@
 import { type JobSpec, type Progress } from "./job";
-import type { Child, EndedWaits, Wait } from "./rehearse-waits";
+import type { Child, EndedWaits, Wait } from "./supplied-waits";
 import type { Handler } from "./task";
 import { Worker } from "./worker";
 export interface RunOptions {

@@ -7,7 +7,7 @@ const attempt_1 = require("./attempt");
 const errors_1 = require("./errors");
 const job_1 = require("./job");
 const log_1 = require("./log");
-const rehearse_waits_1 = require("./rehearse-waits");
+const supplied_waits_1 = require("./supplied-waits");
 const runner_1 = require("./runner");
 const timers_1 = require("./timers");
 const wire_1 = require("./wire");
@@ -31,7 +31,7 @@ const ignore = () => { };
  */
 async function run(target, job, options = {}) {
     (0, errors_1.checkOptions)("a test run", options, OPTIONS);
-    const { records, supplied } = await (0, rehearse_waits_1.supply)(options.waits);
+    const { records, supplied } = await (0, supplied_waits_1.supply)(options.waits);
     const family = { supplied, collected: [] };
     const lease = { ...(await leaseOf(job, options)), waits: records };
     const { registry } = typeof target === "function" ? new worker_1.Worker().on(job.operation, target) : target;
@@ -76,8 +76,8 @@ async function run(target, job, options = {}) {
         checkpoint: (0, wire_1.decodePayload)(rest.checkpoint ?? checkpoint),
         resources: { ...rest.resources },
         log: log.fields.log,
-        wait: wait && (0, rehearse_waits_1.decodeWait)(wait),
-        children: await Promise.all(family.collected.map(rehearse_waits_1.decodeChild)),
+        wait: wait && (0, supplied_waits_1.decodeWait)(wait),
+        children: await Promise.all(family.collected.map(supplied_waits_1.decodeChild)),
     };
 }
 exports.run = run;

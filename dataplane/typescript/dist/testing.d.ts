@@ -2,7 +2,7 @@ import { Client } from "./client";
 import type { Worker } from "./worker";
 export { run } from "./rehearse";
 export type { RunOptions, RunResult } from "./rehearse";
-export type { Child, EndedChild, EndedWaits, Wait } from "./rehearse-waits";
+export type { Child, EndedChild, EndedWaits, Wait } from "./supplied-waits";
 /** A running `fairlead dev --ephemeral`. */
 export interface Server {
     readonly addr: string;

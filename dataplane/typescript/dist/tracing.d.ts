@@ -1,6 +1,11 @@
 import type { Outcome } from "./api";
-import type { Attempt } from "./attempt";
 import type { OpenTelemetry } from "./endpoint";
+import type { Task } from "./task";
+/** A running task. Its class imports the client's modules, which import this one. */
+declare type Attempt = Omit<Task, "traceparent"> & {
+    traceparent: string;
+    error: unknown;
+};
 export declare function findTracing(given?: OpenTelemetry | false): Tracing | undefined;
 /** The span of one call that submits jobs. */
 export interface Sending {
@@ -18,3 +23,4 @@ export declare class Tracing {
     /** Runs an attempt in a span below its submission's span. */
     process(task: Attempt, run: () => Promise<Outcome>): Promise<Outcome>;
 }
+export {};

@@ -30,8 +30,9 @@ class Waits {
     wait(name, options = {}) {
         const begun = fatalIfInvalid(() => {
             (0, errors_1.checkOptions)("a wait", options, { jobs: true, batches: true, timeout: true });
-            const given = { jobIds: ids("jobs", options.jobs), batchIds: ids("batches", options.batches) };
-            const hasTargets = options.jobs !== undefined || options.batches !== undefined;
+            const { jobs, batches } = options;
+            const given = { jobIds: ids("jobs", jobs), batchIds: ids("batches", batches) };
+            const hasTargets = jobs !== undefined || batches !== undefined;
             const kind = this.#kindOf(name, given, hasTargets ? "given jobs" : "a wake-up");
             const record = this.#find(name, kind);
             if (record && record.result !== "pending")

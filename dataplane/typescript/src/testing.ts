@@ -9,7 +9,7 @@ import type { Worker } from "./worker";
 
 export { run } from "./rehearse";
 export type { RunOptions, RunResult } from "./rehearse";
-export type { Child, EndedChild, EndedWaits, Wait } from "./rehearse-waits";
+export type { Child, EndedChild, EndedWaits, Wait } from "./supplied-waits";
 
 const START_TIMEOUT = 60_000;
 const LOG_LENGTH_MAX = 8 << 10;
@@ -61,7 +61,8 @@ export async function server({ args = [], binary }: ServerOptions = {}): Promise
     keys,
     env: { FAIRLEAD_ADDR: addr, FAIRLEAD_TOKEN: keys.application },
     client: (tenant = "acme") => new Client({ addr, token: keys.application, tenant }),
-    working: (worker, body) => working(worker.redirected(addr, keys.worker, keys.application), body),
+    working: (worker, body) =>
+      working(worker.redirected(addr, keys.worker, keys.application), body),
     async close() {
       child.kill();
       await closed;

@@ -3,9 +3,12 @@
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import type { Outcome } from "./api";
-import type { Attempt } from "./attempt";
 import type { OpenTelemetry } from "./endpoint";
 import { badField } from "./errors";
+import type { Task } from "./task";
+
+/** A running task. Its class imports the client's modules, which import this one. */
+type Attempt = Omit<Task, "traceparent"> & { traceparent: string; error: unknown };
 
 interface SpanContext {
   traceId: string;

@@ -31,8 +31,9 @@ export class Waits {
   wait(name: string, options: WaitOptions = {}): Waited {
     const begun = fatalIfInvalid(() => {
       checkOptions("a wait", options, { jobs: true, batches: true, timeout: true });
-      const given = { jobIds: ids("jobs", options.jobs), batchIds: ids("batches", options.batches) };
-      const hasTargets = options.jobs !== undefined || options.batches !== undefined;
+      const { jobs, batches } = options;
+      const given = { jobIds: ids("jobs", jobs), batchIds: ids("batches", batches) };
+      const hasTargets = jobs !== undefined || batches !== undefined;
       const kind = this.#kindOf(name, given, hasTargets ? "given jobs" : "a wake-up");
 
       const record = this.#find(name, kind);

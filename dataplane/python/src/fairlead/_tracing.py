@@ -8,14 +8,26 @@ import logging
 import os
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from ._observers import Observing, log_error
 
-if TYPE_CHECKING:
-    from ._task import Task
-
 log = logging.getLogger("fairlead")
+
+
+class Attempt(Protocol):
+    """What a span needs of a Task. That class imports the client, which imports this module."""
+
+    id: str
+    tenant: str
+    operation: str
+    attempt: int
+    traceparent: str
+    _failure: Any
+
+    @property
+    def job_class(self) -> str:
+        ...
 
 
 class Tracing:
@@ -42,7 +54,7 @@ class Tracing:
         return span
 
     @contextmanager
-    def processing(self, task: Task[Any]) -> Iterator[None]:
+    def processing(self, task: Attempt) -> Iterator[None]:
         with self._tracer.start_as_current_span(
             f"process {task.operation}",
             context=self._propagator.extract({"traceparent": task.traceparent}),

@@ -24,8 +24,8 @@ func ConfigFromEnv() (Config, error) {
 	}
 
 	// The worker key of fairlead dev cannot submit. Elsewhere, both keys are the same.
-	if application, err := client.ConfigFromEnv(); err == nil && application.Token != connection.Token {
-		cfg.ChildToken = application.Token
+	if app, err := client.ConfigFromEnv(); err == nil && app.Token != connection.Token {
+		cfg.ChildToken = app.Token
 	}
 
 	const number, duration = "a whole number", "a duration such as 30s"

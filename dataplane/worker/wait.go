@@ -225,7 +225,8 @@ type waitState struct {
 func (w *waitState) use(name string, kind waitKind) (first waitKind, repeated bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if first, repeated = w.kinds[name]; repeated {
+	first, repeated = w.kinds[name]
+	if repeated {
 		return first, true
 	}
 

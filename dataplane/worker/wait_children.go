@@ -224,9 +224,8 @@ func capacityDelay(err error) time.Duration {
 func (f *fanOut) rejected(err error) error {
 	if delay := capacityDelay(err); delay > 0 {
 		// The parent's slot may be the only one in which the backlog can drain.
-		return f.task.waits.endRun(&outcomeError{
-			err: fmt.Errorf("%w for capacity for %q", ErrWaiting, f.name), snooze: true, delay: delay,
-		})
+		why := fmt.Errorf("%w for capacity", ErrWaiting)
+		return f.task.waits.endRun(&outcomeError{err: why, snooze: true, delay: delay})
 	}
 
 	if errors.Is(err, client.ErrInvalid) || client.AsError(err).Reason == "BATCH_CLASS" {
@@ -239,7 +238,7 @@ func (f *fanOut) describe(err error) error {
 	return fmt.Errorf("cannot submit the children of %q: %w", f.name, err)
 }
 
-// withScopeAdvice explains a rejection of the worker's API key, which often has only the scope work.
+// withScopeAdvice explains a rejection of the worker's API key, which may have only the scope work.
 func withScopeAdvice(err error) error {
 	if !errors.Is(err, client.ErrDenied) {
 		return err

@@ -44,8 +44,8 @@ func parseWait(text []byte) (*pb.Wait, error) {
 
 	// The message cannot tell an empty list from none, which would wait for a wake-up.
 	if len(wait.GetJobIds())+len(wait.GetBatchIds()) == 0 && hasList(text) {
-		return nil, errors.New("its lists of jobs and batches are empty: continue without a wait, " +
-			"or leave the lists out to wait for a wake-up")
+		return nil, errors.New("its lists of jobs and batches are empty: continue without a " +
+			"wait, or leave the lists out to wait for a wake-up")
 	}
 	return wait, checkWait(wait)
 }

@@ -26,13 +26,14 @@ var runWaiting = map[string]func(t *testing.T, wait string, wantsWait bool) Outc
 		return runShell(t.Context(), t, line, execTask(client.Bytes("", []byte(wait))))
 	},
 	"service": func(t *testing.T, wait string, wantsWait bool) Outcome {
-		service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		respond := func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(headerCheckpoint, "7")
 			w.Header().Set(headerWait, wait)
 			if wantsWait {
 				w.WriteHeader(http.StatusAccepted)
 			}
-		}))
+		}
+		service := httptest.NewServer(http.HandlerFunc(respond))
 		defer service.Close()
 
 		h, err := HTTP(HTTPConfig{URL: service.URL, AllowPlain: true, AllowPrivate: true})
@@ -53,7 +54,8 @@ func TestWaitAsJSON(t *testing.T) {
 				t.Errorf("a valid wait: %+v", out)
 			}
 
-			if out := run(t, pagesWait, false); !out.Fatal || !strings.Contains(out.Error, "to wait") {
+			out = run(t, pagesWait, false)
+			if !out.Fatal || !strings.Contains(out.Error, "to wait") {
 				t.Errorf("a wait with a success: %+v", out)
 			}
 

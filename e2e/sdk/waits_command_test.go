@@ -12,13 +12,14 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// TestCommandWaits runs a program and a service that wait for a wake-up, and then
-// return its record.
+// TestCommandWaits runs a program and a service that wait for a wake-up, and then return the
+// wait's record.
 func TestCommandWaits(t *testing.T) {
 	harness.NeedCluster(t)
 	harness.NeedSignals(t)
 	t.Parallel()
 	const approval = `{"name":"approval","timeout":"3600s"}`
+	const program = `printenv FAIRLEAD_LAST_WAIT || { cat >"$FAIRLEAD_WAIT_FILE"; exit 99; }`
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if last := req.Header.Get("Fairlead-Last-Wait"); last != "" {
 			w.Header().Set("Content-Type", "application/json")
@@ -33,9 +34,10 @@ func TestCommandWaits(t *testing.T) {
 	r := newRig(t, "")
 	for operation, flags := range map[string][]string{
 		"service": {"--http", service.URL, "--allow-plain-http", "--allow-private-address"},
-		"program": {"--exec", `printenv FAIRLEAD_LAST_WAIT || { cat >"$FAIRLEAD_WAIT_FILE"; exit 99; }`},
+		"program": {"--exec", program},
 	} {
-		cmd := command(t, harness.Binary(t), append([]string{"worker", "--operation", operation}, flags...)...)
+		cmd := command(t, harness.Binary(t), "worker", "--operation", operation)
+		cmd.Args = append(cmd.Args, flags...)
 		cmd.Env = []string{"FAIRLEAD_ADDR=" + r.server.Addr(), "FAIRLEAD_TOKEN=" + r.key("worker")}
 		harness.Start(t, operation, cmd)
 
@@ -44,7 +46,8 @@ func TestCommandWaits(t *testing.T) {
 		r.wake(id)
 
 		var record fairleadv1.WaitRecord
-		must(t, protojson.Unmarshal([]byte(r.reaches(id, "succeeded").GetResult().GetJson()), &record))
+		result := r.reaches(id, "succeeded").GetResult().GetJson()
+		must(t, protojson.Unmarshal([]byte(result), &record))
 		equal(t, "the result", record.GetResult(), fairleadv1.WaitResult_WAIT_RESULT_WOKEN)
 	}
 }

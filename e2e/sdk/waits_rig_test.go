@@ -44,7 +44,8 @@ func (r *rig) file() string { return filepath.Join(r.TempDir(), "file") }
 // waiter submits a job that takes the steps, and has one attempt.
 func (r *rig) waiter(steps ...waitStep) string {
 	r.Helper()
-	return r.submitPlan(waitPlan{Steps: steps}, client.Job{Retry: client.RetryPolicy{AttemptsMax: 1}})
+	once := client.Job{Retry: client.RetryPolicy{AttemptsMax: 1}}
+	return r.submitPlan(waitPlan{Steps: steps}, once)
 }
 
 func (r *rig) submitPlan(plan waitPlan, job client.Job) string {
@@ -70,7 +71,8 @@ func (r *rig) reports(id string, want ...waitReport) *fairleadv1.Job {
 // failsWith checks that the job fails in its first attempt, with the text in its error.
 func (r *rig) failsWith(id, text string) {
 	r.Helper()
-	if j := r.reaches(id, "failed"); !strings.Contains(j.GetError(), text) || j.GetFailedAttempts() > 1 {
+	j := r.reaches(id, "failed")
+	if !strings.Contains(j.GetError(), text) || j.GetFailedAttempts() > 1 {
 		r.Fatalf("want one failure with %q: %v", text, j)
 	}
 }

@@ -67,7 +67,7 @@ func parentReadsItsChildren(r *waitRig) {
 
 func approvalOutlastsASpuriousWakeUp(r *waitRig) {
 	approval := r.file()
-	id := r.waiter(waitStep{Name: "approval", For: "wake-up", Until: approval, Timeout: new(3600.0)})
+	id := r.waiter(waitStep{Name: "approval", For: "wake-up", Until: approval})
 	runs := r.waitsAfter(id, 1).GetAttempt()
 	r.wake(id)
 	r.waitsAfter(id, runs+1)
@@ -128,7 +128,9 @@ func (r *waitRig) closedBatch(id string, retention time.Duration, payloads ...in
 	_, err := r.witness.CreateBatch(r.Context(), client.Batch{ID: id})
 	must(r, err)
 	_, err = r.witness.SubmitAll(r.Context(), each(payloads, func(n int) client.Job {
-		return client.Job{Operation: "double", Payload: client.JSON(n), BatchID: id, Retention: retention}
+		return client.Job{
+			Operation: "double", Payload: client.JSON(n), BatchID: id, Retention: retention,
+		}
 	}))
 	must(r, err)
 	_, err = r.witness.CloseBatch(r.Context(), id, client.Followers{})
@@ -161,7 +163,8 @@ func childSharesItsParentsKey(r *waitRig) {
 	step, report := childrenOf("pages", 4)
 	step.Concurrency = "account"
 	keys := []cell.ConcurrencyKey{{Key: step.Concurrency, Max: 1}}
-	r.reports(r.submitPlan(waitPlan{Steps: []waitStep{step}}, client.Job{ConcurrencyKeys: keys}), report)
+	id := r.submitPlan(waitPlan{Steps: []waitStep{step}}, client.Job{ConcurrencyKeys: keys})
+	r.reports(id, report)
 }
 
 // fanOutExceeds has a sequence, whose new jobs the server rejects behind one that already exists.
@@ -249,7 +252,7 @@ func invalidWaitsAreFatal(r *waitRig) {
 		"wait.name":       {{Name: strings.Repeat("n", 65), For: "children"}},
 		"wait.timeout":    {{Name: "never", For: "wake-up", Timeout: new(0.0)}},
 		"its own name":    {{Name: "twice", For: "children"}, {Name: "twice", For: "wake-up"}},
-		".operation":      {{Name: "bad", For: "children", Children: []int{1}, Operation: "no name"}},
+		".operation":      {{Name: "bad", For: "children", Children: []int{1}, Operation: "a b"}},
 	} {
 		r.failsWith(r.submitPlan(waitPlan{Steps: steps}, client.Job{}), text)
 	}

@@ -7,7 +7,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Child is a job that a handler has waited for. It has succeeded, unless Error or Unfinished is set.
+// Child is a job that a handler waited for. It has succeeded, unless Error or Unfinished is set.
 type Child struct {
 	Job        client.Job // such as one of [worker.Outcome.Children]
 	Result     client.Payload
@@ -25,7 +25,8 @@ func WithFinishedWait(name string, children ...Child) Option {
 			job := child.message(r, i)
 			switch {
 			case child.Unfinished:
-				job.State, record.Result = pb.JobState_JOB_STATE_READY, pb.WaitResult_WAIT_RESULT_TIMED_OUT
+				job.State = pb.JobState_JOB_STATE_READY
+				record.Result = pb.WaitResult_WAIT_RESULT_TIMED_OUT
 				record.Unfinished++
 			case child.Error != "":
 				job.State = pb.JobState_JOB_STATE_FAILED

@@ -27,7 +27,8 @@ func submitting(jobs ...client.Job) func(func(client.Job) error) error {
 // sumPages waits for the children and then for an approval, and returns the sum of the results.
 func sumPages(children ...client.Job) worker.HandlerFunc {
 	return func(ctx context.Context, task *worker.Task) (client.Payload, error) {
-		pages, err := task.WaitFor(ctx, "pages", submitting(children...), worker.WithTimeout(time.Hour))
+		pages, err := task.WaitFor(ctx, "pages", submitting(children...),
+			worker.WithTimeout(time.Hour))
 		if err != nil {
 			return client.Payload{}, err
 		}
@@ -59,7 +60,8 @@ func TestWaitsStepByStep(t *testing.T) {
 	}
 
 	out := run()
-	if out.Verdict != worker.VerdictWait || out.Wait.GetName() != "pages" || len(out.Children) != 2 {
+	if out.Verdict != worker.VerdictWait || out.Wait.GetName() != "pages" ||
+		len(out.Children) != 2 {
 		t.Fatalf("the first run: %+v", out)
 	}
 

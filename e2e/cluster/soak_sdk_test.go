@@ -74,8 +74,10 @@ func runSoakWorker(ctx context.Context, cfg client.Config) error {
 		func(_ context.Context, job *worker.Job[string]) (string, error) {
 			return payloadDigest(job.Args), nil
 		})
+	worker.HandleOperation(handlers, parentOperation, runSoakParent)
 
-	w, err := worker.New(worker.Config{Client: cfg, Slots: 8}, handlers)
+	childToken := client.Token(os.Getenv("SOAK_CHILD_TOKEN"))
+	w, err := worker.New(worker.Config{Client: cfg, ChildToken: childToken, Slots: 8}, handlers)
 	if err != nil {
 		return err
 	}

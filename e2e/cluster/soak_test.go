@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,8 +41,8 @@ const (
 )
 
 // TestSoak runs a cluster through backups, migrations and kills, with a producer and a worker of
-// each SDK. Every submission must succeed and create one job with the right result, no alert may
-// fire, and no process may outgrow its memory. Run it with make soak.
+// each SDK. Every submission must succeed and create one job with the right result, no wake-up may
+// be lost, no alert may fire, and no process may outgrow its memory. Run it with make soak.
 func TestSoak(t *testing.T) {
 	if *soakTime == 0 {
 		t.Skip("run it with make soak")
@@ -58,6 +59,8 @@ func TestSoak(t *testing.T) {
 		s.programs[sdk+" worker"] = s.startWorker(sdk)
 		s.pending.Go(func() { s.produce(load, sdk, producer) })
 	}
+
+	s.pending.Go(func() { s.produceParents(load) })
 
 	s.disturbUntil(began.Add(*soakTime / 2))
 	halfway := maps.Clone(s.peaks)
@@ -85,6 +88,7 @@ type soak struct {
 	spareWorker *harness.Process            // the worker that is killed
 	peaks       map[string]int64            // peak memory by process name, across restarts
 	faults      int
+	nextMover   atomic.Int32 // the number of the tenant that moves next
 
 	mu       sync.Mutex
 	accepted map[string]int64 // jobs by tenant
@@ -118,13 +122,13 @@ func startSoak(t *testing.T) *soak {
 		},
 	})
 	s.prometheus = startPrometheusEvery(t, targets, "15s")
-	s.spareWorker = s.startWorker("go")
 
 	var key struct{ Secret client.Token }
 	created := s.CLI(nil, "key", "create", "--scope", "submit,read", "-o", "json")
 	noError(t, json.Unmarshal([]byte(created), &key))
 	s.application = s.ClientConfig("admin")
 	s.application.Token = key.Secret
+	s.spareWorker = s.startWorker("go")
 
 	var err error
 	s.jobs, err = client.New(s.application)
@@ -135,6 +139,7 @@ func startSoak(t *testing.T) *soak {
 
 func (s *soak) startWorker(sdk string) *harness.Process {
 	cmd := soakCommand(s.t, sdk, "worker", s.ClientConfig("worker"))
+	cmd.Env = append(cmd.Env, "SOAK_CHILD_TOKEN="+string(s.application.Token))
 	return harness.Start(s.t, sdk+" worker", cmd)
 }
 
@@ -169,7 +174,7 @@ func soakPayload() string {
 	return hex.EncodeToString(random)
 }
 
-func (s *soak) checkJob(tenant, id, digest string) {
+func (s *soak) checkJob(tenant, id, result string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), soakTimeout)
 	defer cancel()
 
@@ -178,7 +183,7 @@ func (s *soak) checkJob(tenant, id, digest string) {
 		s.t.Errorf("waiting for %s of %s: %v", id, tenant, err)
 		return
 	}
-	if got, want := job.GetResult().GetJson(), strconv.Quote(digest); got != want {
+	if got, want := job.GetResult().GetJson(), strconv.Quote(result); got != want {
 		s.t.Errorf("%s of %s is %v with the result %s, want %s",
 			id, tenant, job.GetState(), got, want)
 	}
@@ -246,7 +251,8 @@ func (s *soak) killWorker() string {
 
 // moveTenant migrates a tenant to the other cell.
 func (s *soak) moveTenant() string {
-	tenant := soakTenant(s.faults % soakTenants)
+	tenant := soakTenant(int(s.nextMover.Load()))
+	defer s.nextMover.Store((s.nextMover.Load() + 1) % soakTenants)
 	s.CLI(nil, "migrate", "start", tenant, "--canary-time", "2s", "--canary-jobs", "0",
 		"--wait", "--wait-timeout", soakTimeout.String())
 	s.CLI(nil, "migrate", "complete", tenant, "--yes")

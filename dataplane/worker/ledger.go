@@ -254,6 +254,9 @@ func (l *ledger) releaseFor(a *attempt, delay time.Duration) {
 	if a.lease.GetAtMostOnce() && !a.started.IsZero() {
 		out.RunTime = max(time.Since(a.started), 1) // tells the cell that the handler has started
 	}
+	if u := a.usage.Load(); u != nil && a.revoked {
+		out.Used = u.soFar() // it still counts against budgets and quotas
+	}
 	a.report = reportOf(a.lease, out)
 	l.enqueue(a)
 }

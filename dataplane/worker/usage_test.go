@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -156,6 +158,25 @@ func TestUsageText(t *testing.T) {
 		}
 	}
 	addUsageText(t.Context(), "tokens=1", ",") // outside an attempt, nothing is charged
+}
+
+func TestCancelledHandlerDeliversItsUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &logCell{fakeCell: newFakeCell(), bytesMax: LogBytesDefault}
+		c.add(1, nil)
+		r := start(t, c, Config{Slots: 1}, func(ctx context.Context, _ *Task) (client.Payload, error) {
+			<-ctx.Done()
+			return client.Payload{}, Use(ctx, "tokens", 70)
+		})
+
+		time.Sleep(time.Second)
+		c.cancel("job-0000")
+		time.Sleep(time.Minute)
+		mustStop(t, r)
+		if c.last.GetResources()["tokens"] != 70 {
+			t.Errorf("the outcome is %v", c.last)
+		}
+	})
 }
 
 // Usage that is added after the handler returns is not reported.

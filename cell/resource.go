@@ -78,6 +78,14 @@ func (r Resources) Check(field string) error {
 	return nil
 }
 
+// OrNil returns a pointer to a copy of r, or nil if every component is 0.
+func (r Resources) OrNil() *Resources {
+	if r == (Resources{}) {
+		return nil
+	}
+	return new(r)
+}
+
 // Costing defines how a cell converts time and resources to a single cost. The zero value charges
 // slot time.
 type Costing struct {

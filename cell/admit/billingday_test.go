@@ -74,7 +74,7 @@ func TestChangeOfTheBillingDay(t *testing.T) {
 			q.followBillingDay(&u)
 			q.advance(now, &u)
 			got, full := q.standing(now, &u.Counts[0]),
-				q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false)
+				q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false).Err
 			if got.Used != want || got.Reset != left || (full != nil) != c.kept ||
 				c.kept && full.RetryAfter != left {
 				t.Errorf("%s: %+v and %+v, want %d used for %v", name, got, full, want, left)

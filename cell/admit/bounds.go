@@ -29,7 +29,7 @@ func (s Sizes) Standings(p *tenancy.TenantPolicy) [4]Standing {
 func (s Sizes) Check(hits []Hit, p *tenancy.TenantPolicy) []Hit {
 	for _, st := range s.Standings(p) {
 		if st.Bound != 0 && st.Used > st.Bound {
-			hits = append(hits, Hit{st.Action, &cell.LimitError{
+			hits = append(hits, Hit{Action: st.Action, Err: &cell.LimitError{
 				Limit: st.Limit.String(), Scope: cell.ScopeLane, Value: st.Used, Bound: st.Bound,
 				Remedy: "stay below the limit, or ask an operator to raise it",
 			}})

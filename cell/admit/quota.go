@@ -14,7 +14,11 @@ import (
 // itself, it is worth retrying soon.
 const LimitQuotaShare = "quota_share"
 
-const quotaShareRetry = 2 * time.Second
+const (
+	quotaShareRetry = 2 * time.Second
+	// estimatesRetry is the advice to a caller whose job may fit once other jobs have finished.
+	estimatesRetry = time.Minute
+)
 
 // quota is a tenancy.Quota in its current period.
 type quota struct {
@@ -27,6 +31,8 @@ type quota struct {
 	until  cell.Instant
 	reset  cell.Instant // the last reset by an operator
 	remedy string       // built once per period, because rejections come in floods
+
+	estimatesRemedy string // built once, for the same reason
 }
 
 func newQuota(q tenancy.Quota, p *tenancy.TenantPolicy, zones Zones) quota {
@@ -98,29 +104,46 @@ func (q *quota) latestEnd(c *engine.QuotaCount) cell.Instant {
 	return c.Since.Add(nominalLength(q.Per, int(q.day), c.Until) + slack(q.Per))
 }
 
-func (q *quota) check(
-	now cell.Instant, c *engine.QuotaCount, d Demand, apart bool,
-) *cell.LimitError {
+// check returns the zero Hit if the job fits.
+func (q *quota) check(now cell.Instant, c *engine.QuotaCount, d Demand, apart bool) Hit {
 	if !q.Counts(d.Operation) {
-		return nil
+		return Hit{}
 	}
 
-	n := d.in(q.Unit)
-	if value := c.Used[0] + c.Used[1] + n; value > q.Max {
-		return q.rejection(now, n, value)
+	n := d.needs(q.Unit)
+	_, reported := q.Unit.Resource()
+	fitsLater := reported && c.Settled[0]+c.Settled[1]+n <= q.Max
+	switch value := c.Total() + n; {
+	case fitsLater && d.Overdraws:
+		return Hit{} // the estimates of its own group must not reject it
+	case value > q.Max && fitsLater:
+		return Hit{Action: q.action, Err: q.rejectionByEstimates(now, value), Unsure: true}
+	case value > q.Max:
+		return Hit{Action: q.action, Err: q.rejection(now, n, value)}
 	}
 
-	class := d.Class.Index()
-	half := (q.Max - c.Agreed[0] - c.Agreed[1] + int64(class)) / 2 // one class gets the odd unit
-	if value := c.Used[class] - c.Agreed[class] + n; apart && value > half {
-		return &cell.LimitError{
+	half := (q.Max - c.AgreedTotal() + int64(d.Class.Index())) / 2 // one class gets the odd unit
+	if value := c.SinceAgreed(d.Class) + n; apart && value > half {
+		return Hit{Action: q.action, Err: &cell.LimitError{
 			Limit: LimitQuotaShare, Scope: cell.ScopeTenant, Value: value, Bound: half,
 			RetryAfter: quotaShareRetry,
 			Remedy: "during a migration, each class gets half of the remaining quota; try " +
 				"again",
-		}
+		}}
 	}
-	return nil
+	return Hit{}
+}
+
+// rejectionByEstimates rejects a job that may fit once other jobs have finished.
+func (q *quota) rejectionByEstimates(now cell.Instant, value int64) *cell.LimitError {
+	if q.estimatesRemedy == "" {
+		q.estimatesRemedy = "the estimates of unfinished jobs take the rest of the quota " +
+			q.String() + "; wait for those jobs or cancel some, or ask for a larger quota"
+	}
+	return &cell.LimitError{
+		Limit: tenancy.LimitQuota.String(), Scope: cell.ScopeTenant, Value: value, Bound: q.Max,
+		RetryAfter: min(estimatesRetry, q.until.Sub(now)), Remedy: q.estimatesRemedy,
+	}
 }
 
 func (q *quota) rejection(now cell.Instant, n, value int64) *cell.LimitError {
@@ -143,7 +166,7 @@ func (q *quota) rejection(now cell.Instant, n, value int64) *cell.LimitError {
 
 func (q *quota) standing(now cell.Instant, c *engine.QuotaCount) Standing {
 	const percent = 100
-	used := c.Used[0] + c.Used[1]
+	used := c.Total()
 	warnAt, rest := mulDiv(q.Max, q.WarnPercent, percent)
 	return Standing{
 		Limit: tenancy.LimitQuota, Action: q.action, Unit: q.Unit, Used: used, Bound: q.Max,

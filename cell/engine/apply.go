@@ -184,6 +184,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyBudgets(f)
 	case *SpendFact:
 		return s.applySpend(f)
+	case *UseFact:
+		return s.applyUse(f)
 	case *BudgetStopFact:
 		return s.applyBudgetStop(f)
 	case *OrganizationFact:
@@ -235,6 +237,7 @@ func (s *State) end(j *Job, event jobEvent, a *Applied) {
 	s.touch(j)
 	s.disarm(j)
 	s.ownProgress(j)
+	s.returnEstimate(j)
 
 	// Only a further attempt would need these.
 	s.setCarryover(j, Carryover{})

@@ -36,6 +36,7 @@ func (s *State) beginAttempt(j *Job, lease *Lease) {
 	j.Attempt++
 	j.LeasedAt = s.time
 	j.LastOutcome = OutcomeNone
+	j.setQuotaCharge(quotaCharge{held: j.quotaCharge().held})
 
 	j.Lease = *lease
 	j.Lease.Charged = 0

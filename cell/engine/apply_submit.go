@@ -68,6 +68,10 @@ func (s *State) draftJob(l *Lane, f *SubmitFact) *Job {
 	if j.WakeAt > s.time {
 		j.State = Delayed
 	}
+	if f.Estimate != nil {
+		s.ownProgress(j)
+		j.setQuotaCharge(quotaCharge{held: f.Estimate})
+	}
 
 	// The log already has a large payload on disk, so the job keeps only its position there.
 	s.stubPayload(j, &s.applying.source)

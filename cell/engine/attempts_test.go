@@ -246,7 +246,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 	n := reflect.TypeFor[engine.Progress]().NumField() +
 		reflect.TypeFor[engine.Metering]().NumField() +
 		reflect.TypeFor[engine.Lease]().NumField()
-	if n != 41 {
+	if n != 42 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -275,6 +275,7 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02", Unconfirmed: true,
 		}})
 		token := x.s.Job(f.ID).Lease.Token
+		x.must(&engine.UseFact{ID: f.ID, Token: token, Used: &cell.Resources{7}})
 		x.must(&engine.CheckpointFact{ID: f.ID, Token: token, State: logOf("page 3").Text})
 		x.must(&engine.OutcomeFact{
 			ID: f.ID, Token: token, Kind: engine.OutcomeFailure, Error: "slow down",

@@ -29,7 +29,7 @@ type Entry struct {
 	TenantAccounts       []TenantAccountFact
 	OrganizationAccounts []OrganizationAccountFact
 	// Usages holds the usage of each tenant with rate limits or quotas whose jobs the entry
-	// accepts.
+	// accepts, or whose UseFact begins a new period.
 	Usages []UsageFact
 
 	// Logged is not encoded. A caller that can read the log sets it to the entry's bytes, and the
@@ -89,6 +89,8 @@ type SubmitFact struct {
 	// Epoch is the lane's epoch as the caller knows it, or 0 if not given. The same holds for Epoch
 	// in the facts below.
 	Epoch cell.Epoch
+	// Estimate is what the entry's UsageFact charges the quotas of resources for the job, or nil.
+	Estimate *cell.Resources
 }
 
 // OutcomeFact ends the lease that Token names.

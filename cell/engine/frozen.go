@@ -147,13 +147,16 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	}
 
 	j.meteringEnd(w)
+	j.quotaEnd(w)
 	j.carryoverEnd(w)
 	j.retriesEnd(w)
 	j.timeoutEnd(w)
 	w.bool(&j.Lease.Unconfirmed)
 	w.bool(&j.Continues)
 	w.partOf(string(m.history), &j.Error)
-	j.waitsEnd(w)
+	if w.more(j.hasWaitFields()) {
+		j.waitsEnd(w)
+	}
 }
 
 // partOf encodes a text by its position in whole, if whole contains it.

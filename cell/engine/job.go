@@ -214,10 +214,11 @@ type Progress struct {
 	older, newer *Job   // neighbours among the lane's ended jobs
 }
 
-// untried reports whether the job has not been granted, woken or finished.
+// untried reports whether the job has not been granted, woken or finished, and holds no estimate of
+// a quota.
 func (j *Job) untried() bool {
 	return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 && !j.WakeUpPending() &&
-		j.Metering().Retries.Last == 0
+		j.Metering().Retries.Last == 0 && j.quotaCharge().held == nil
 }
 
 // shareProgress switches a decoded job to the shared empty Progress if possible, and reports

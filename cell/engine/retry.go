@@ -121,6 +121,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	m := j.Metering()
 	j.setMetering(Metering{
 		Used: m.Used, Retries: retries, history: m.history, waits: m.waits, woken: m.woken,
+		quota: m.quota,
 	})
 	s.retryWait(j)
 	s.adoptOrphans(j)

@@ -120,6 +120,30 @@ func TestTouchTenantsAndOrganizations(t *testing.T) {
 	x.must(&engine.EraseFact{Tenant: "acme", Epoch: 2})
 }
 
+func TestTouchQuotasOfResources(t *testing.T) {
+	x := touchCell(t, nil)
+	tokens := func(n int64) *cell.Resources {
+		return &cell.Resources{cell.ResourceTokens: n * cell.Unit}
+	}
+	count := engine.QuotaCount{
+		Unit: tenancy.QuotaOf(cell.ResourceTokens), Per: tenancy.PeriodDay,
+		Until: start.Add(time.Hour), Used: [2]int64{1: 50},
+	}
+	usage := engine.Usage{Counts: []engine.QuotaCount{count}}
+	x.entry(&engine.Entry{Usages: []engine.UsageFact{{Tenant: "acme", Usage: usage}}})
+
+	submit := x.submission(engine.Spec{})
+	submit.Estimate = tokens(50)
+	id := x.must(submit).JobID
+	token := x.grantTo(id, false)
+	x.must(&engine.UseFact{ID: id, Token: token, Used: tokens(10)})
+	x.must(&engine.CancelFact{ID: id, Tenant: "acme"})
+	x.must(&engine.UseFact{ID: id, Token: token, Used: tokens(12), Learned: tokens(12)})
+	if got := x.s.Tenant("acme").Usage.Counts[0].Total(); got != 12 {
+		t.Errorf("the quota counts %d tokens, want 12", got)
+	}
+}
+
 func TestTouchBudgets(t *testing.T) {
 	x := touchCell(t, nil)
 	limit := cell.BudgetLimit{Units: 100, Per: time.Hour, Scope: cell.BudgetPerTenant}

@@ -183,10 +183,6 @@ func (p *Progress) hasWaitFields() bool { return p.waitList() != "" || p.WakeUpP
 
 // waitsEnd encodes the waits and the pending wake-up in a job's record.
 func (p *Progress) waitsEnd(w *wire) {
-	if !w.more(p.hasWaitFields()) {
-		return
-	}
-
 	m := p.Metering()
 	text(w, &m.waits)
 	signed(w, &m.woken)

@@ -2,9 +2,11 @@ package leader
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -59,11 +61,17 @@ func (c *Config) declaredCost(spec *engine.Spec) cell.Cost {
 }
 
 func (ad *admission) demandOf(s *Submit, t *engine.Tenant, f *engine.SubmitFact) admit.Demand {
-	return admit.Demand{
+	d := admit.Demand{
 		Class: f.Class, Operation: f.Spec.Operation, Cost: ad.core.cfg.ExpectedCost(t, &f.Spec),
 		Bytes:     int64(f.Spec.Content.PayloadBytes()),
 		Overdraws: s.firstFollower != nil && s.firstFollower != f,
 	}
+	if t.Policy.Quotas.CountResources() {
+		ad.allowanceOf(t).Expect(&d, func(r cell.Resource) budget.Expectation {
+			return ad.core.state.ExpectedUse(t, &f.Spec, r)
+		})
+	}
+	return d
 }
 
 // checkAllowance returns an error if the tenant's rate limits or quotas reject a new job. It may
@@ -87,7 +95,7 @@ func (ad *admission) checkAllowance(s *Submit, lane *laneState, f *engine.Submit
 
 // spendAllowance counts an accepted job and records the limits that it exceeded.
 func (ad *admission) spendAllowance(s *Submit, lane *laneState, f *engine.SubmitFact) {
-	d, t := &ad.core.draft, ad.core.state.Tenant(f.Tenant)
+	t := ad.core.state.Tenant(f.Tenant)
 	if t.Policy.Terms.Of(tenancy.TermObserve) != 0 {
 		held := holds(t.Lane(f.Class))
 		held.add(lane.growth)
@@ -110,10 +118,25 @@ func (ad *admission) spendAllowance(s *Submit, lane *laneState, f *engine.Submit
 	demand := ad.demandOf(s, t, f)
 	s.Hits = a.Check(s.Hits, demand)
 	a.Spend(demand, f.Spec.Sidelined)
+	f.Estimate = demand.Estimate
+	ad.logUsage(f.Tenant, a)
+}
 
+// beginPeriods logs the counts of a tenant whose periods have ended or were reset since its last
+// submission. The state cannot begin a period itself, because it does not know the time zones.
+func (ad *admission) beginPeriods(t *engine.Tenant, a *allowance) {
+	stateIsBehind := ad.core.draft.ahead > 0 // its usage would undo the entry in flight
+	if !stateIsBehind && (t.Usage == nil || !slices.Equal(t.Usage.Counts, a.Usage().Counts)) {
+		ad.logUsage(t.Policy.Tenant, a)
+	}
+}
+
+// logUsage puts a tenant's current usage in the entry.
+func (ad *admission) logUsage(tenant cell.TenantID, a *allowance) {
+	d := &ad.core.draft
 	if a.fact < 0 {
 		a.fact = len(d.entry.Usages)
-		d.entry.Usages = append(d.entry.Usages, engine.UsageFact{Tenant: f.Tenant})
+		d.entry.Usages = append(d.entry.Usages, engine.UsageFact{Tenant: tenant})
 		d.bytes += usageBytes
 	}
 	d.entry.Usages[a.fact].Usage = a.Usage()

@@ -25,6 +25,7 @@ func (cs *callSealer) cancel(req *Cancel, to ref) sealResult {
 		MayHaveRun: req.mayHaveRun,
 	}
 	log := cs.workforce.leases.runningLog(req.JobID)
+	cs.workforce.outcomes.countInterrupted(cs.workforce.leases.get(req.JobID))
 	f.Charged = cs.workforce.leases.cancel(req.JobID)
 	cs.core.sched.Remove(req.JobID)
 	cs.workforce.outcomes.measureCancel(j)

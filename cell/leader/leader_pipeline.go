@@ -101,7 +101,8 @@ func (f *flight) plain() bool {
 			if c == nil { // the leader's own fact: a resumed lease
 				return false
 			}
-		case *engine.ChargeFact, *engine.SpendFact, *engine.BudgetStopFact, *engine.LogFact:
+		case *engine.ChargeFact, *engine.SpendFact, *engine.UseFact, *engine.BudgetStopFact,
+			*engine.LogFact:
 		default:
 			return false
 		}
@@ -124,7 +125,7 @@ func (l *Leader) dependent(c *Call) bool {
 		t := l.core.state.Tenant(c.tenant())
 		return t != nil && admit.Metered(&t.Policy) // outcomes change its usage
 	case c.Report != nil:
-		return l.workforce.reportDependent(c.Report)
+		return l.workforce.reportDependent(c.Report) || l.workforce.outcomes.countsUse(c.Report)
 	default:
 		return true
 	}

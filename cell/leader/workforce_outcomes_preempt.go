@@ -42,6 +42,7 @@ func (oc *outcomes) sealPreemption(le *lease) {
 	}
 
 	f := &engine.OutcomeFact{ID: le.job, Token: le.token, Kind: engine.OutcomePreempt, Ran: ran}
+	oc.countInterrupted(le)
 	f.Charged = oc.leases.settle(le, ran)
 	j := oc.core.state.Job(le.job)
 	decided := oc.decide(le, j, f, 0)

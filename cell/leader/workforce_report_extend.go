@@ -72,6 +72,7 @@ func (wf *workforce) answerExtension(r *Report, s *session, leaseRef LeaseRef) {
 		wf.leases.noteHung(s, leaseRef)
 	}
 
+	wf.outcomes.countLate(r, leaseRef, r.Used[leaseRef])
 	r.Cancels = append(r.Cancels, leaseRef)
 }
 
@@ -92,6 +93,7 @@ func (wf *workforce) extendRunning(r *Report, le *lease, leaseRef LeaseRef) {
 	}
 
 	wf.outcomes.spendRunning(le, r.Used[leaseRef])
+	wf.outcomes.countRunning(le, r.Used[leaseRef])
 	wf.noteYield(r, le, handler.CanYield)
 	le.noteProgress(handler.Progress, handler.Stepped)
 	wf.leases.holdLog(le, cmp.Or(handler.Log, le.log))

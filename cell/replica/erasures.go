@@ -92,7 +92,7 @@ func (e *erasures) noteFact(f engine.Fact) {
 	case *engine.GrantFact, *engine.OutcomeFact, *engine.ChargeFact, *engine.SpendFact,
 		*engine.CheckpointFact, *engine.LogFact, *engine.PostFact, *engine.CancelFact,
 		*engine.RetryFact, *engine.RunNowFact, *engine.PriorityFact, *engine.DeleteFact,
-		*engine.StartFact:
+		*engine.StartFact, *engine.UseFact:
 		// These name a job, whose arrival has marked its tenant.
 	case *engine.LimitsFact, *engine.BudgetsFact, *engine.OrganizationFact, *engine.TrackFact,
 		*engine.ModeFact, *engine.ProveFact, *engine.EraseFact, *engine.WipeFact:

@@ -34,7 +34,7 @@ type TenantPolicy struct {
 	Groups uint64
 	// Terms are the limits that consist of a single number.
 	Terms Terms
-	// Quotas limit its submissions per hour, day or month.
+	// Quotas limit its submissions and its reported usage per hour, day or month.
 	Quotas Quotas
 	// QuotaResets records when an operator last reset each quota and budget.
 	QuotaResets QuotaResets

@@ -82,7 +82,7 @@ func ParseQuotaFilter(unit, per string, operation *string) (QuotaFilter, error) 
 
 // Check returns a *[cell.FieldError] if the filter is invalid.
 func (f QuotaFilter) Check() error {
-	if f.Unit > QuotaBytes || f.Per > PeriodMonth {
+	if (f.Unit != 0 && !f.Unit.valid()) || f.Per > PeriodMonth {
 		return cell.Invalidf("unit", "run the same release everywhere", "or the period is unknown")
 	}
 	if f.Operation != nil && *f.Operation != "" {

@@ -14,10 +14,9 @@ type limitRow struct {
 func limitRows(u *pb.GetUsageResponse) (rows []limitRow) {
 	for _, l := range u.GetLimits() {
 		format := display.Number
-		switch l.GetUnit() {
-		case "bytes":
+		if form := tenancy.UnitForm(l.GetUnit()); form == tenancy.FormBytes {
 			format = size
-		case "cost":
+		} else if form == tenancy.FormCost {
 			format = func(micros int64) string { return amount(float64(micros) / 1e6) }
 		}
 

@@ -113,7 +113,7 @@ func (h Usage) of(
 		resp.NextAcceptTime = wire.Time(now)
 	} else {
 		resp.LimitedBy = worst.Err.Limit
-		if worst.Err.RetryAfter > 0 {
+		if worst.Err.RetryAfter > 0 && !worst.Unsure {
 			resp.NextAcceptTime = wire.Time(now.Add(worst.Err.RetryAfter))
 		}
 	}

@@ -36,6 +36,7 @@ type Delay struct {
 // one cell with ample slots, so that only the budgets delay them.
 type budgetTrial struct {
 	budgets []cell.Budget
+	shares  []budget.Share
 	table   budget.Table
 	traits  trace.Catalogue
 	jobs    []sim.Job
@@ -46,7 +47,7 @@ func newBudgetTrial(budgets []cell.Budget) budgetTrial {
 	for i, b := range budgets {
 		shares[i].Budget = b
 	}
-	return budgetTrial{budgets: budgets, table: budget.NewTable(shares)}
+	return budgetTrial{budgets: budgets, shares: shares, table: budget.NewTable(shares)}
 }
 
 // add takes a job that the event finished.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/flight"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -85,6 +86,7 @@ type tenant struct {
 	policy    tenancy.TenantPolicy
 	allowance *admit.Allowance
 	lanes     [2]lane
+	tokens    map[cell.Operation]cell.Estimate // the mean of a job, if a quota counts tokens
 }
 
 // lane has the accepted jobs that have not ended.
@@ -95,9 +97,12 @@ type lane struct {
 }
 
 type job struct {
-	accepted cell.Instant
-	bytes    int64
-	budgets  cell.Units
+	accepted  cell.Instant
+	bytes     int64
+	budgets   cell.Units
+	operation cell.Operation
+	// held is the rest of its estimate of tokens, and tokens is its usage so far.
+	held, tokens int64
 }
 
 // New returns a trial that has seen nothing.
@@ -130,6 +135,10 @@ func (t *Trial) Add(cellName string, e *flight.Event) {
 		x.allowance.Settle(j.accepted, ran)
 	}
 
+	if live && x.policy.Quotas.CountResources() {
+		l.jobs[e.Job] = x.settleTokens(j, e)
+	}
+
 	if live && e.Is(flight.Final) && e.Ran > 0 && j.accepted >= t.cfg.From {
 		t.budgets.add(j, e)
 	}
@@ -144,8 +153,9 @@ func (t *Trial) Add(cellName string, e *flight.Event) {
 // dropped.
 func (t *Trial) Gap(cellName string) {
 	for _, x := range t.tenants { // order-free: each by itself
-		for i := range x.lanes {
+		for i, class := range cell.Classes() {
 			if x.lanes[i].cell == cellName {
+				x.returnTokens(class)
 				x.lanes[i] = lane{}
 			}
 		}
@@ -159,16 +169,15 @@ func (t *Trial) tenant(id cell.TenantID) *tenant {
 
 	p := t.cfg.Policies[id]
 	p.Terms.Set(tenancy.TermObserve, 0)
-	p.Quotas = enforced(p.Quotas)
+	p.Quotas = t.enforced(p.Quotas)
 
 	for _, term := range []tenancy.Term{
 		tenancy.TermKeysMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate, tenancy.TermDecodingBytesMax,
 		tenancy.TermCallsInFlightMax, tenancy.TermDeadlinePolicy, tenancy.TermSidelineJobsMax,
 		tenancy.TermOperationsMax,
 	} {
-		name := tenancy.AllTerms()[term-1].Name
-		if p.Terms.Of(term) != 0 && !slices.Contains(t.untried, name) {
-			t.untried = append(t.untried, name)
+		if p.Terms.Of(term) != 0 {
+			t.noteUntried(tenancy.AllTerms()[term-1].Name)
 		}
 	}
 
@@ -177,9 +186,20 @@ func (t *Trial) tenant(id cell.TenantID) *tenant {
 	return x
 }
 
-func enforced(quotas tenancy.Quotas) tenancy.Quotas {
+func (t *Trial) noteUntried(name string) {
+	if !slices.Contains(t.untried, name) {
+		t.untried = append(t.untried, name)
+	}
+}
+
+// enforced returns the quotas that can be tried, without observe mode.
+func (t *Trial) enforced(quotas tenancy.Quotas) tenancy.Quotas {
 	var texts []string
 	for _, q := range quotas.List() {
+		if !recorded(q) {
+			t.noteUntried("quotas of " + q.Unit.String())
+			continue
+		}
 		q.Observe = false
 		texts = append(texts, q.String())
 	}
@@ -195,6 +215,7 @@ func (t *Trial) arrive(x *tenant, l *lane, e *flight.Event) {
 	hits := held.Check(nil, &x.policy)
 	if fresh {
 		x.allowance.Advance(e.At)
+		t.expectTokens(x, &demand, e)
 		hits = x.allowance.Check(hits, demand)
 	}
 
@@ -217,7 +238,11 @@ func (t *Trial) arrive(x *tenant, l *lane, e *flight.Event) {
 	if l.jobs == nil {
 		l.jobs = map[uint64]job{}
 	}
-	l.jobs[e.Job], l.bytes = job{e.At, size, e.Budgets}, held.Bytes
+	l.bytes = held.Bytes
+	l.jobs[e.Job] = job{
+		accepted: e.At, bytes: size, budgets: e.Budgets, operation: e.Operation,
+		held: budget.UnitsOf(demand.Estimate, cell.ResourceTokens),
+	}
 }
 
 func (o *Outcome) count(at time.Time, hit admit.Hit) {

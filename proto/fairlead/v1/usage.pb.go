@@ -415,7 +415,8 @@ type LimitUsage struct {
 	Quota string `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
 	// Unspecified when both classes share the limit.
 	Class Class `protobuf:"varint,3,opt,name=class,proto3,enum=fairlead.v1.Class" json:"class,omitempty"`
-	// jobs, operations, bytes, or cost in micro-units.
+	// jobs, operations, bytes, cost in micro-units, or a resource such as tokens in whole units. The
+	// usage of a resource includes the estimates of unfinished jobs.
 	Unit string `protobuf:"bytes,4,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The maximum. For a rate limit, this is its burst.
 	Bound int64 `protobuf:"varint,5,opt,name=bound,proto3" json:"bound,omitempty"`

@@ -117,10 +117,9 @@ func addLimitUsage(desc *output.Fields, u *pb.GetUsageResponse) {
 	table := desc.Table("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "ON EXCESS", "NOTE")
 	for _, l := range u.GetLimits() {
 		amount := cli.Decimal
-		switch l.GetUnit() {
-		case tenancy.QuotaBytes.String():
+		if form := tenancy.UnitForm(l.GetUnit()); form == tenancy.FormBytes {
 			amount = output.Bytes
-		case tenancy.QuotaCost.String():
+		} else if form == tenancy.FormCost {
 			amount = cli.UnitOf(u.GetCostUnit()).Text
 		}
 

@@ -15,7 +15,8 @@ type quotaFlag []string
 
 func (f *quotaFlag) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar((*[]string)(f), "quota", nil,
-		"`quota` of jobs, cost or bytes per hour, day or month, such as 100/day or jobs=100,per=day; "+
+		"`quota` of jobs, cost, bytes or a resource that handlers report, per hour, day or month, "+
+			"such as 100/day, jobs=100,per=day or tokens=100000,per=month; "+
 			"optional keys are operation=export, zone=Europe/Berlin, warn=80%, overflow=sideline and "+
 			"mode=observe; repeatable, and replaces all quotas; none removes them")
 }

@@ -51,7 +51,7 @@ apply" accepts. It is optional with --plan, which names a plan in FILE or an exi
 The replay tests rate limits, quotas, backlog limits, payload sizes and the budgets that a plan
 allows, and treats observed limits as enforced. It also shows how long finished jobs would have
 waited for budgets. It covers only jobs that were accepted, and assumes that a rejected job is not
-resubmitted.
+resubmitted. Of the resources that handlers report, it tests only quotas of tokens.
 
 Requires an API key with the admin and operate scopes.`,
 		Example: "  fairlead plan try plans.yaml --since 24h\n" +

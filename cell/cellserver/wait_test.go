@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func waiting(l *pb.JobLease, wait *pb.Wait) *pb.Outcome {
@@ -604,5 +605,62 @@ func TestAWaitNeedsItsLevel(t *testing.T) {
 			len(j.GetWaits()) > 0 || j.GetWakeUpPending() {
 			t.Error(j)
 		}
+	})
+}
+
+func TestAFullBacklogRejectsNoOrdinaryWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		l := w.startParent(&pb.JobSpec{})
+		w.fanOut(l, "pages", 1)
+		w.runOne("child", true)
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: jsonPayload(strings.Repeat("1", 60<<10))})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 4 << 10})
+
+		w.reportOne(waiting(w.resume("pages FINISHED 1/0/0"), &pb.Wait{Name: "approval"}))
+
+		if j := w.job(w.acme, l.GetJobId()); j.GetFailedAttempts() > 0 {
+			t.Error(j.GetError())
+		}
+	})
+}
+
+func TestAJobThatHasWaitedSnoozesPastItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		l := w.startParent(&pb.JobSpec{DeadlineAfter: durationpb.New(time.Second)})
+		w.reportOne(waiting(l, &pb.Wait{Name: "a", Timeout: durationpb.New(3 * time.Second)}))
+
+		w.reportOne(released(w.resume("a TIMED_OUT 0/0/0"), &pb.Release{Delay: durationpb.New(time.Second)}))
+		w.resume("a TIMED_OUT 0/0/0")
+	})
+}
+
+func TestTheOpenBatchOfACancelledParentIsNoProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		l := w.startParent(&pb.JobSpec{})
+		w.submitChildren(l, "pages", 1)
+		w.mustCancelJob(l.GetJobId())
+
+		time.Sleep(61 * time.Minute)
+		w.wantProblem(problem.StalledBatches, "")
+	})
+}
+
+func TestAGrandchildCannotFollowAJobThatWaitsForTheParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		l := w.startParent(&pb.JobSpec{})
+		w.fanOut(l, "pages", 1)
+		w.submit(w.acme, &pb.JobSpec{
+			Operation: "next", Sequence: "q", After: &pb.After{JobIds: []string{l.GetJobId()}},
+		})
+
+		child := w.leaseOne(w.worker, "s", "child")
+		w.wantRejected(&pb.JobSpec{
+			Operation: "child", Sequence: "q", BatchId: childrenOf(l, "pages"),
+			BatchParent: child.GetJobId() + ":" + child.GetToken(),
+		}, connect.CodeInvalidArgument, "BAD_FIELD", "job.sequence")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // Dependencies alone form no cycle, and neither do sequences. Together they can, because a retried
@@ -13,14 +14,26 @@ import (
 // deadlockSearchMax limits the jobs that one search visits, because it holds the cell's lock.
 const deadlockSearchMax = 64
 
-// findAwaited returns the first blocked job that matches, among the given job and those that it
+// Awaited yields the unfinished dependencies of a job that is blocked or parked.
+func (j *Job) Awaited(yield func(int, Dependency) bool) {
+	if j.Blocked() {
+		j.Spec.Links.Awaited(yield)
+	} else if w, _ := j.LastWait(); j.Parked() {
+		w.Awaited(yield)
+	}
+}
+
+// heldUp reports whether the job waits for another, or may do so.
+func (j *Job) heldUp() bool { return j.Blocked() || j.Parked() }
+
+// findAwaited returns the first held-up job that matches, among the given job and those that it
 // waits for directly or indirectly. It may miss one in a large graph, but the graph shrinks to the
 // deadlocked jobs as the others finish.
 func (s *State) findAwaited(from *Job, matches func(*Job) bool) *Job {
 	var room [deadlockSearchMax]*Job
 	queue := room[:0]
 	add := func(j *Job) (full bool) {
-		if j != nil && j.Blocked() && len(queue) < len(room) && !slices.Contains(queue, j) {
+		if j != nil && j.heldUp() && len(queue) < len(room) && !slices.ContainsFunc(queue, j.same) {
 			queue = append(queue, j)
 		}
 		return len(queue) == len(room)
@@ -36,14 +49,14 @@ func (s *State) findAwaited(from *Job, matches func(*Job) bool) *Job {
 			add(j.Lane.Head(j.Spec.Links.Sequence))
 		}
 
-		for _, d := range j.Spec.Links.Awaited {
+		for _, d := range j.Awaited {
 			if len(queue) == len(room) {
 				break
 			}
 
 			if d.Batch == "" {
 				add(s.Job(d.Job))
-			} else if members := j.Lane.links.blocked[d.Batch]; members != nil {
+			} else if members := j.Lane.heldUpIn(d.Batch); members != nil {
 				for _, member := range members.All {
 					if add(member) {
 						break
@@ -53,6 +66,17 @@ func (s *State) findAwaited(from *Job, matches func(*Job) bool) *Job {
 		}
 	}
 	return nil
+}
+
+// same reports whether two jobs, which may be copies of a frozen one, are the same.
+func (j *Job) same(other *Job) bool { return j.ID == other.ID }
+
+// heldUpIn returns the jobs of a batch that are blocked or parked, or nil.
+func (l *Lane) heldUpIn(batch string) *container.Sorted[Job] {
+	if l.links == nil {
+		return nil
+	}
+	return l.links.blocked[batch]
 }
 
 // Deadlock returns the job that keeps a sequence from ever advancing, or nil. That job is behind
@@ -90,7 +114,7 @@ func (s *State) WouldDeadlock(l *Lane, id cell.JobID, links *Links) *Job {
 	}
 
 	waits := func(j *Job) bool {
-		for _, d := range j.Spec.Links.Awaited {
+		for _, d := range j.Awaited {
 			if slices.Contains(own, d) {
 				return true
 			}
@@ -99,14 +123,6 @@ func (s *State) WouldDeadlock(l *Lane, id cell.JobID, links *Links) *Job {
 	}
 	if s.findAwaited(head, waits) != nil {
 		return head
-	}
-
-	if w, _ := head.LastWait(); head.Parked() {
-		for _, d := range w.Awaited {
-			if slices.Contains(own, d) {
-				return head
-			}
-		}
 	}
 
 	b, _ := l.Batch(links.Batch)

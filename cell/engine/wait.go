@@ -166,6 +166,13 @@ func (p *Progress) LastWait() (Wait, bool) {
 // Parked reports whether the job is delayed by its last wait. That wait may have just ended.
 func (j *Job) Parked() bool { return j.State == Delayed && j.waitList().parked() }
 
+// EndedInWait reports whether the job's last attempt ended with a wait, and it has not been retried
+// since.
+func (j *Job) EndedInWait() bool {
+	w, ok := j.LastWait()
+	return ok && j.LastOutcome == OutcomeRelease && w.Since >= max(j.LeasedAt, j.Metering().Retries.Last)
+}
+
 // WakeUpPending reports whether the job has had a wake-up that no wait has used.
 func (p *Progress) WakeUpPending() bool { return p.metering != nil && p.metering.woken != 0 }
 

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"iter"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -38,7 +37,7 @@ func (q *Query) explainLinks(why *Explanation, now cell.Instant) bool {
 		engine.WhenEnded:  "it runs after %s, whatever the outcome of those jobs",
 		engine.WhenFailed: "it runs if a job of %s does not succeed, and is cancelled otherwise",
 	}[links.When]
-	why.Reason, why.Message = cause.After, fmt.Sprintf(format, q.nameAwaited(why, links.Awaited))
+	why.Reason, why.Message = cause.After, fmt.Sprintf(format, q.nameAwaited(why))
 	if behind := q.core.state.Deadlock(j); behind != nil {
 		why.Message += fmt.Sprintf("; this is a deadlock, because it waits for %v, which is "+
 			"behind it in the sequence %q: cancel one of the two", behind.ID, links.Sequence)
@@ -47,9 +46,9 @@ func (q *Query) explainLinks(why *Explanation, now cell.Instant) bool {
 }
 
 // nameAwaited lists unfinished dependencies with their states, and adds the jobs to the holders.
-func (q *Query) nameAwaited(why *Explanation, awaited iter.Seq2[int, engine.Dependency]) string {
+func (q *Query) nameAwaited(why *Explanation) string {
 	var names []string
-	for _, d := range awaited {
+	for _, d := range why.Job.Awaited {
 		if len(names) == awaitedNamed {
 			names = append(names, "more")
 			break
@@ -77,7 +76,7 @@ func (q *Query) explainWait(why *Explanation, now cell.Instant) bool {
 	what := "a wake-up"
 	why.Reason = cause.WakeUp
 	if len(w.For) > 0 {
-		why.Reason, what = cause.After, q.nameAwaited(why, w.Awaited)
+		why.Reason, what = cause.After, q.nameAwaited(why)
 	}
 
 	why.Message = fmt.Sprintf("its handler has been in the wait %q for %s, without a slot, and "+

@@ -13,9 +13,9 @@ import (
 // A worker discards a rejected outcome, and the job would run again and ask for the same wait. A
 // wait that is not allowed therefore becomes a failure, whose error the job shows.
 
-// waitBytesFree is what a wait may add to a full backlog, so that a parent whose children have
-// filled the backlog can still give up its slot. Only a job's first wait is exempt.
-const waitBytesFree = 512
+// waitBytesFree is how large a job's waits may grow in a full backlog, which is about ten fan-outs.
+// A parent whose children or their results have filled the backlog must still give up its slot.
+const waitBytesFree = 4 << 10
 
 // waitDepends reports whether the check of an outcome's wait depends on a fact in the draft.
 func (oc *outcomes) waitDepends(o *Outcome) bool {
@@ -81,8 +81,17 @@ func (oc *outcomes) checkWait(le *lease, j *engine.Job, w *engine.Wait) error {
 		return err
 	}
 
-	if _, hasWaited := j.LastWait(); !hasWaited && w.Bytes() <= waitBytesFree {
+	total, more := w.Bytes(), w.Bytes()
+	for _, old := range j.Waits() {
+		if old.Name == w.Name {
+			more -= old.Bytes()
+		} else {
+			total += old.Bytes()
+		}
+	}
+
+	if total <= waitBytesFree || more <= 0 {
 		return nil
 	}
-	return oc.admission.checkCheckpointShare(j.Lane, le.laneState, w.Bytes())
+	return oc.admission.checkCheckpointShare(j.Lane, le.laneState, more)
 }

@@ -58,16 +58,39 @@ func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) []stage {
 		if retried := j.GetRetryTime().AsTime(); retried.After(born.Add(t.at)) && previous == earlier {
 			ready = retried // a retry starts without a backoff
 		}
-		t.pause(betweenAttempts(previous, earlier+1, stageBackoff), fillBand, ready, 0)
+		t.pause(t.between(previous, earlier+1, stageBackoff), fillBand, ready, 0)
 	}
 	t.pause(stageWaiting, fillRest, started, sloTarget)
 
 	attempt := fmt.Sprintf("Attempt %d on %s", j.GetAttempt(), j.GetWorker())
-	if j.GetState() == pb.JobState_JOB_STATE_DELAYED {
+	if jobtable.CurrentWait(j) != nil {
+		attempt += ", and its handler's wait"
+	} else if j.GetState() == pb.JobState_JOB_STATE_DELAYED {
 		attempt += ", and the backoff after it"
 	}
 	t.add(attempt, fillOwn, end, 0)
 	return t.stages
+}
+
+// between names the pause between two attempts.
+func (t *timeline) between(previous, next int32, usual string) string {
+	for _, w := range t.job.GetWaits() {
+		if previous+1 == next && endsAttempt(t.job, w, previous) {
+			return fmt.Sprintf("Waiting for %q", w.GetName())
+		}
+	}
+	return betweenAttempts(previous, next, usual)
+}
+
+// endsAttempt reports whether a wait began between the start of an attempt and that of the next.
+func endsAttempt(j *pb.Job, w *pb.WaitRecord, number int32) bool {
+	began, last := w.GetStartTime().AsTime(), int32(0)
+	for _, a := range j.GetAttempts() {
+		if a.GetStartTime().AsTime().Before(began) {
+			last = a.GetNumber()
+		}
+	}
+	return last == number
 }
 
 // attempts adds the kept attempts up to the one numbered last, and returns the last number added.
@@ -81,7 +104,7 @@ func (t *timeline) attempts(last int32) (previous int32) {
 		if a.GetNumber() == 1 {
 			t.pause(stageWaiting, fillRest, start, 0)
 		} else {
-			t.pause(betweenAttempts(previous, a.GetNumber(), stageBetween), fillBand, start, 0)
+			t.pause(t.between(previous, a.GetNumber(), stageBetween), fillBand, start, 0)
 		}
 		t.add(fmt.Sprintf("Attempt %d on %s", a.GetNumber(), a.GetWorker()), fillOwn,
 			start.Add(a.GetDuration().AsDuration()), 0)

@@ -54,7 +54,8 @@ func (sv *survey) stalledSequence(head *engine.Job) {
 	// A wait is intended too, but one without a timeout could block the sequence for ever.
 	wait, hasWaited := head.LastWait()
 	endless := head.Parked() && wait.Until == 0
-	if hasWaited && !endless && head.Failed+head.Lost == 0 {
+	continues := hasWaited && head.State == engine.Leased && head.Failed+head.Lost == 0
+	if continues || (head.EndedInWait() && !endless) {
 		return
 	}
 

@@ -18,7 +18,7 @@ func (b Block) Events(visit func(*Event)) error {
 		if d.damaged {
 			return ErrDamaged
 		}
-		if e.Kind >= Arrival && e.Kind <= Lane {
+		if e.Kind >= Arrival && e.Kind <= Woken {
 			visit(&e)
 		}
 

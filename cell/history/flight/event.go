@@ -23,6 +23,7 @@ const (
 	End     Kind = 3 // an attempt ended, or a job ended while it waited
 	Slots   Kind = 4 // the workers' slots were counted; Cost repeats Amount if none is pinned
 	Lane    Kind = 5 // a lane's reservation changed, or the lane came or left
+	Woken   Kind = 6 // a job became ready after its handler's wait
 )
 
 // Flags are the yes-or-no details of an event. The bits are stored.
@@ -67,7 +68,7 @@ type Event struct {
 	Outcome, State uint8
 
 	Job      uint64        // unique in the lane
-	Ready    time.Duration // from At until the job may run; in a Start, minus its wait
+	Ready    time.Duration // from At until the job may run, or 0 until Woken; in a Start, minus its wait
 	Deadline time.Duration // from At; 0 for none
 	Ran      time.Duration // End: how long the attempt held a slot
 	Cost     cell.Cost     // declared; in an End, what the attempt was charged

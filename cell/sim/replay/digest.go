@@ -126,10 +126,11 @@ func (d *Digest) event(e *flight.Event) {
 				s.withdrawn, s.until = movedAway, e.At
 			}
 		}
-	case flight.Arrival, flight.Start, flight.End:
+	case flight.Arrival, flight.Woken, flight.Start, flight.End:
+		queued := e.Kind == flight.Arrival || e.Kind == flight.Woken
 		switch s := d.stream(e.Lane, e.Operation); {
-		case s == nil, e.Kind == flight.Arrival && e.Sidelined:
-		case e.Kind == flight.Arrival:
+		case s == nil, queued && e.Sidelined:
+		case queued:
 			s.describe(e)
 			s.arrived = e.At
 			d.add(s, e.At.Add(e.Ready), 1, 0, 0)
@@ -224,6 +225,7 @@ func (d *Digest) end(s *Stream, e *flight.Event) {
 	}
 
 	switch {
+	case parks(e):
 	case !e.Is(flight.Final) && e.Ready > 0:
 		d.add(s, e.At.Add(e.Ready), 1, 0, 0)
 	case !e.Is(flight.Final) && a.ready >= d.begins: // it keeps its place

@@ -149,7 +149,7 @@ func (joiner *Joiner) event(e *flight.Event) {
 		}
 	case flight.Lane:
 		joiner.move(joiner.lane(e.Lane), e)
-	case flight.Arrival:
+	case flight.Arrival, flight.Woken:
 		joiner.open(joiner.lane(e.Lane), e)
 	case flight.Start:
 		l := joiner.lane(e.Lane)
@@ -229,8 +229,9 @@ func (joiner *Joiner) end(l *lane, e *flight.Event) {
 		return
 	}
 
+	requeued := !e.Is(flight.Final) && !parks(e)
 	switch {
-	case outcome == engine.OutcomePreempt, e.Ran == 0 && e.Ready == 0 && !e.Is(flight.Final):
+	case outcome == engine.OutcomePreempt, e.Ran == 0 && e.Ready == 0 && requeued:
 		a.started = 0 // it keeps its place; the simulated policy preempts for itself
 		return
 	case e.At < joiner.window.From:
@@ -242,13 +243,18 @@ func (joiner *Joiner) end(l *lane, e *flight.Event) {
 		joiner.write(a, min(e.Ran, e.At.Sub(joiner.window.From)), e.Cost)
 	}
 
-	if next := e.At.Add(e.Ready); !e.Is(flight.Final) && next < joiner.window.To {
+	if next := e.At.Add(e.Ready); requeued && next < joiner.window.To {
 		a.id, a.ready, a.started = joiner.nextID(), next, 0
 		return
 	}
 
 	delete(l.attempts, e.Job)
 	joiner.live--
+}
+
+// parks reports whether an attempt has ended with a wait. The job is in no queue until it is woken.
+func parks(end *flight.Event) bool {
+	return engine.JobState(end.State) == engine.Delayed && end.Ready == 0
 }
 
 // unfinished emits attempts that have not ended by now; withdrawn says that they never will here.

@@ -73,6 +73,9 @@ func totalWaitText(j *pb.Job, now time.Time) string {
 
 	total, exact := jobtable.TotalWait(j, now)
 	text := output.Duration(total) + " over all attempts, including backoff"
+	if len(j.GetWaits()) > 0 {
+		text += " and its handler's waits"
+	}
 	if !exact {
 		return "at most " + text
 	}

@@ -1,7 +1,6 @@
 package budget
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -146,12 +145,6 @@ func (c *Contention) Users() (ids []cell.TenantID) {
 		}
 	}
 	return ids
-}
-
-// Utilization returns the part of the budget that the recent load has used. per is its period, or 0.
-func (c *Contention) Utilization(now cell.Instant, per time.Duration) float64 {
-	since := cmp.Or(c.previous.start, c.current.start)
-	return c.Total() / max(now.Sub(since), per, time.Second).Seconds()
 }
 
 // Total returns the recent load of all tenants.

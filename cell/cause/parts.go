@@ -47,11 +47,18 @@ func (ps Parts) sum(counts func(Reason) bool) (seconds float64) {
 
 // Known returns stored parts, with the causes of a later release as Unknown.
 func (ps Parts) Known() Parts {
-	known := slices.Clone(ps)
-	for i, p := range known {
-		known[i].Cause = Numbered(uint32(p.Cause))
+	return ps.renamed(func(r Reason) Reason { return Numbered(uint32(r)) })
+}
+
+// Measured returns the parts under their [Reason.Measured].
+func (ps Parts) Measured() Parts { return ps.renamed(Reason.Measured) }
+
+func (ps Parts) renamed(rename func(Reason) Reason) Parts {
+	all := slices.Clone(ps)
+	for i, p := range all {
+		all[i].Cause = rename(p.Cause)
 	}
-	return Parts(nil).Plus(known, 1)
+	return Parts(nil).Plus(all, 1)
 }
 
 // scaled returns the same division of another time.

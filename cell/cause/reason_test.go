@@ -3,28 +3,14 @@ package cause
 import (
 	"strings"
 	"testing"
-)
+	"time"
 
-// A cancellation frees no slot if the handler ignores it, and it never ends the worker.
-func TestAdviceToCancelHungJobsMentionsARestart(t *testing.T) {
-	for r := range end {
-		for _, a := range []Account{
-			{Cause: r},
-			{Cause: r, Hangs: true},
-			{Cause: r, Neighbour: "acme", NeighbourHangs: r == Neighbour},
-		} {
-			advice := strings.ToLower(a.Mitigation(""))
-			cancels := strings.Contains(advice, "cancel") && strings.Contains(advice, " hang")
-			if cancels != strings.Contains(advice, "may need a restart") {
-				t.Errorf("%v: %s", r, advice)
-			}
-		}
-	}
-}
+	"github.com/fairlead/fairlead/cell"
+)
 
 func TestProbationIsNotOfferedForRemoval(t *testing.T) {
 	a := Account{Cause: Probation, Operation: "pdf"}
-	advice := a.Mitigation("") + strings.Join(a.Commands("acme", "cell-a", ""), " ")
+	advice := a.Mitigation("") + a.Command("acme", "cell-a", "")
 	if strings.Contains(advice, "resume") {
 		t.Errorf("the advice is: %s", advice)
 	}
@@ -34,7 +20,7 @@ func TestProbationIsNotOfferedForRemoval(t *testing.T) {
 func TestAdviceShowsAnOrganizationsLimitToAnOperator(t *testing.T) {
 	a := Account{Cause: OrganizationLimit}
 	want := "fairlead tenant explain acme"
-	if got := a.Commands("acme", "cell-a", "")[0]; got != want {
+	if got := a.Command("acme", "cell-a", ""); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -54,5 +40,17 @@ func TestAPartyAfterTheHandlerIsSetApart(t *testing.T) {
 		if got := (Account{Sides: sides}).ResponsibleText(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestStoppedWorkersCountFirstButAreReportedAsAWaitForSlots(t *testing.T) {
+	var g Ledger
+	g.Advance(time.Second, &Evidence{longest: cell.WaitParts{WaitSlots: 70 * time.Second}}, 0)
+	g.Charge(Of(OwnVolume), 50)
+	g.Charge(Of(WorkersLost), 20)
+
+	beyond := g.Beyond(70*time.Second, time.Minute).Text()
+	if wait := g.Wait().Text(); wait != "own jobs 50 s, busy slots 20 s" || beyond != "busy slots 10 s" {
+		t.Errorf("the wait went to %q, and the time beyond the target to %q", wait, beyond)
 	}
 }

@@ -68,12 +68,9 @@ type witness struct {
 type RunTimes struct {
 	witnesses      []witness
 	usual, running runSum
-	load           mean    // in slots, while the operation is not slow
-	finished       float64 // seconds, since the last review
-	succeeded      bool    // a job has, since then
+	succeeded      bool // a job has, since the last review
 	slowFor        time.Duration
-	lateSuccesses  int   // since the operation became slow
-	tenantsMax     int32 // likewise
+	tenantsMax     int32 // since the operation became slow
 	frozen         bool  // the usual figures stand still
 	// unsampled is the majority of healthy jobs among the recent ones of tenants outside the sample.
 	unsampled float64
@@ -83,21 +80,21 @@ type RunTimes struct {
 type Slowdown struct {
 	Operation cell.Operation
 	// Run includes the running jobs, so it is a lower limit.
-	Run, UsualRun   time.Duration
-	Held, UsualHeld float32 // slots
-	Tenants         int32   // in the sample, whose jobs are slow
+	Run, UsualRun time.Duration
+	Held          float32 // slots
+	Tenants       int32   // in the sample, whose jobs are slow
 	// TenantsMax is the most that Tenants has been, because small tenants have a job only at times.
 	TenantsMax int32
 	// Suspected is set if the operation may be turning slow, which is enough to postpone blame.
 	Suspected bool
-	// Succeeds is set if slow jobs have succeeded since the slowdown began.
-	Succeeds bool
-	// Limit is the number of jobs that a budget lets run at once, or 0.
-	Limit int32
+	// Budgeted is set if a concurrency budget limits its running jobs.
+	Budgeted bool
 }
 
 // Seen reports whether some jobs are slow now. A slowdown outlasts its evidence.
-func (s *Slowdown) Seen() bool { return s.Tenants > 0 && s.factor() >= slowMin }
+func (s *Slowdown) Seen() bool {
+	return s.Tenants > 0 && s.Run.Seconds() >= slowMin*max(usualRunMin, s.UsualRun.Seconds())
+}
 
 // witness returns a tenant's record, or nil if the sample is full.
 func (t *RunTimes) witness(id cell.TenantID) *witness {
@@ -142,13 +139,8 @@ func (t *RunTimes) Finish(id cell.TenantID, ran time.Duration, succeeded bool) {
 		t.unsampled--
 	}
 
-	if succeeded && t.slowFor > 0 && ran.Seconds() > slowMin*t.usual.mean() {
-		t.lateSuccesses++
-	}
-
 	t.succeeded = t.succeeded || succeeded
 	if succeeded && !t.frozen {
-		t.finished += ran.Seconds()
 		t.learn(w, ran)
 	}
 }
@@ -213,25 +205,22 @@ func (t *RunTimes) Review(elapsed time.Duration, queued bool) (s Slowdown, slow 
 	t.slowFor += elapsed
 	t.tenantsMax = max(t.tenantsMax, s.Tenants)
 	if !slow {
-		t.slowFor, t.lateSuccesses, t.tenantsMax = 0, 0, 0
+		t.slowFor, t.tenantsMax = 0, 0
 	}
-	s.Succeeds, s.TenantsMax = t.lateSuccesses >= slowRunsMin, t.tenantsMax
+	s.TenantsMax = t.tenantsMax
 
 	// Longer run times become the usual ones at once if they delay nobody.
 	t.frozen = queued && (slow || s.Tenants > max(1, healthy)) && t.slowFor <= slowSpanMax
 
 	s.Run = seconds(max(recent.mean(), t.running.mean()))
 	s.UsualRun = seconds(t.usual.mean())
-	s.Held, s.UsualHeld = float32(t.running.jobs), t.load.value
+	s.Held = float32(t.running.jobs)
 	t.pass(elapsed)
 	return s, slow
 }
 
 // pass ages the evidence, and makes room in a full sample.
 func (t *RunTimes) pass(elapsed time.Duration) {
-	if !t.frozen {
-		t.load.add(elapsed, t.finished/elapsed.Seconds())
-	}
 	if len(t.witnesses) == witnessesMax {
 		t.witnesses = slices.DeleteFunc(t.witnesses, func(w witness) bool {
 			return w.running.jobs+w.recent.jobs < faded
@@ -244,8 +233,7 @@ func (t *RunTimes) pass(elapsed time.Duration) {
 		t.witnesses[i].running = runSum{}
 	}
 	t.unsampled *= kept
-	t.running, t.finished = runSum{}, 0
-	t.succeeded = false
+	t.running, t.succeeded = runSum{}, false
 }
 
 func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -74,23 +73,5 @@ func TestAnOperationIsSlowOnlyForMostTenants(t *testing.T) {
 		if c.slow && part < 0.9 || !c.slow && part > 0.05 {
 			t.Errorf("%s: slow for %.0f%% of the time", name, 100*part)
 		}
-	}
-}
-
-func TestOnlyItsUsersLearnTheSlowOperation(t *testing.T) {
-	a := cause.Account{Cause: cause.SlowOperation, Operation: "sms.send"}
-	a.Advised, a.Facts.Slow = 3, &cause.Slowdown{Operation: a.Operation}
-	want := []string{
-		"fairlead budget create slow-sms-send --shared-limit 3 --operation sms.send",
-		"fairlead job cancel --all-tenants --state running --operation sms.send",
-	}
-	if got := a.Commands("acme", "", ""); !slices.Equal(got, want) {
-		t.Errorf("an operator gets %q", got)
-	}
-
-	a = a.ForTenant()
-	text := fmt.Sprint(a.Text(), a.Evidence(), a.Mitigation(""))
-	if strings.Contains(text, "sms") || a.Commands("acme", "", "") != nil {
-		t.Errorf("a tenant gets %q and %q", text, a.Commands("acme", "", ""))
 	}
 }

@@ -56,7 +56,7 @@ type Group struct {
 type Example struct {
 	Tenant cell.TenantID // empty for the submissions that named no valid tenant
 	Cell   cell.ID       // empty in a cell's own count
-	// Detail is the message of a rejection, or the name of a limit that was lowered.
+	// Detail is the message of a rejection.
 	Detail string
 }
 

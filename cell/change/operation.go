@@ -29,8 +29,6 @@ type operation struct {
 
 	// longest is the run time of its longest success in seconds, or 0. It fades over idleMax.
 	longest float32
-	// sinceSuccess counts the seconds since its latest success.
-	sinceSuccess float32
 }
 
 // operationSums holds a round's running and waiting jobs of an operation.
@@ -38,22 +36,6 @@ type operationSums struct {
 	running, logs float64 // of the running jobs' times so far, in seconds, plus one
 	waiting       float64
 	unoffered     bool
-}
-
-// Symptoms says what is unusual about an operation.
-type Symptoms struct {
-	Operation cell.Operation
-	// Slots are those that it holds now.
-	Slots   float64
-	Waiting float64
-	// Slower is set if its jobs take longer than usual or, if that is not known, than those that have
-	// ended. Hangs is set if they take far longer than any that has succeeded.
-	Slower, Hangs bool
-	Stopped       bool // none has succeeded in the second half of their run time
-	Fails         bool // more of its attempts do than usual
-	MostlyFails   bool // at least half of them do
-	Untimed       bool // its usual run time is not known
-	New           bool // it has appeared since the table began
 }
 
 // operation returns a record, or nil if there is none and there are already most.
@@ -74,12 +56,10 @@ func (t *Table) operation(name cell.Operation, tenant cell.TenantID, most int) *
 
 func (o *operation) succeed(ran time.Duration) {
 	o.longest = max(o.longest, float32(ran.Seconds()), runMin)
-	o.sinceSuccess = 0
 }
 
 func (o *operation) fade(i interval) {
 	o.longest /= 1 + i.seconds/float32(idleMax.Seconds())
-	o.sinceSuccess += i.seconds
 }
 
 // sample takes the geometric mean of the running jobs' times, which a single long job changes little.
@@ -88,28 +68,6 @@ func (s *operationSums) sample() Sample {
 	return Sample{
 		Slots: s.running, Waiting: s.waiting, RunningFor: time.Duration(mean * float64(time.Second)),
 	}
-}
-
-func (o *operation) symptoms(name cell.Operation, c *Comparison) Symptoms {
-	s := Symptoms{
-		Operation: name, Slots: o.sums.running, Waiting: o.sums.waiting,
-		MostlyFails: c.Now[Failed] >= 0.5,
-		Fails:       c.rose(Failed), Untimed: c.Usual[Run] == Unknown, New: o.appeared,
-	}
-	s.Slower = c.rose(Run) || (s.Untimed && o.overruns())
-
-	usual := c.Usual[Run]
-	if s.Untimed {
-		usual = o.longest
-	}
-	long := c.Now[Run] >= max(float32(longRun.Seconds()), hangFactor*usual)
-	unfinished := o.overruns() || s.MostlyFails
-
-	// Only an earlier success tells a hang from long jobs. The mean would not, because a few long jobs
-	// among many short ones hold most of the slots.
-	s.Hangs = long && unfinished && o.outlastedBy(c.Now[Run])
-	s.Stopped = o.sinceSuccess > c.Now[Run]/2
-	return s
 }
 
 // outlastedBy reports whether a run time is far longer than any recent success.

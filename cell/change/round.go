@@ -1,9 +1,7 @@
 package change
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -44,9 +42,8 @@ type Report struct {
 	TotalSize               float32
 	Capacity, UsualCapacity float32 // the slots of the live workers
 
-	// Operations is sorted by name, and Workers by the slots that they hold.
-	Operations []Symptoms
-	Workers    []WorkerFault
+	// Workers is sorted by the slots that they hold.
+	Workers []WorkerFault
 	// SmallHeld counts the running jobs of the workers that have always been slow.
 	SmallHeld int64
 	// Stalled is set if several tenants' jobs run, and none ends. Failing is set if many attempts of
@@ -55,6 +52,7 @@ type Report struct {
 
 	widespread bool // the jobs of at least widespreadMin tenants fail or are slow
 	strained   bool // an operation has become slower or fails more
+	failing    map[cell.Operation]bool
 }
 
 // Begin begins a round.
@@ -143,10 +141,10 @@ func (r *round) rank(row Row, weight float32) {
 // Finish ends the round, in which the live workers had the given slots.
 func (t *Table) Finish(slots int64) {
 	r := &t.round
-	report := &Report{widespread: r.troubled >= widespreadMin}
+	report := &Report{widespread: r.troubled >= widespreadMin, failing: map[cell.Operation]bool{}}
 	t.finishTotal(report, slots)
 
-	for name, o := range t.operations { // order-free: ranked and sorted by name
+	for name, o := range t.operations { // order-free: ranked
 		c := o.observe(r.interval, o.sums.sample(), r.suspects(&o.Record, o.sums.sample()))
 		o.fade(r.interval)
 		if o.idle() {
@@ -156,11 +154,10 @@ func (t *Table) Finish(slots int64) {
 
 		r.rank(Row{Kind: Operation, Name: string(name), Comparison: c, Unoffered: o.sums.unoffered}, 1)
 		report.strained = report.strained || (o.learned > 0 && (c.rose(Run) || c.rose(Failed)))
-		report.Operations = append(report.Operations, o.symptoms(name, &c))
+		if c.rose(Failed) {
+			report.failing[name] = true
+		}
 	}
-	slices.SortFunc(report.Operations, func(a, b Symptoms) int {
-		return cmp.Compare(a.Operation, b.Operation)
-	})
 
 	report.Workers, report.SmallHeld = t.workers.finish(r), t.workers.visit.smallHeld
 	report.Rows, report.Omitted = r.ranking.result()
@@ -205,6 +202,9 @@ func (t *Table) finishTotal(report *Report, slots int64) {
 	report.Failing = r.failing > 1 && total.rose(Failed) && total.Now[Failed] >= failingMin &&
 		total.Usual[Failed] != Unknown
 }
+
+// Fails reports whether more of an operation's attempts fail than usual.
+func (r *Report) Fails(op cell.Operation) bool { return r.failing[op] }
 
 // CapacityFell reports whether the workers have clearly fewer slots than usual.
 func (r *Report) CapacityFell() bool {

@@ -62,7 +62,6 @@ type blameScene struct {
 
 	first       string // the first cause that was named, if it was wrong
 	named       bool
-	unexplained bool // instead of that first cause
 	accusations []string
 	accounts    map[cell.TenantID][]cause.Diagnosis // each tenant's, without repetitions
 }
@@ -71,7 +70,7 @@ func TestBlameFollowsTheTruth(t *testing.T) {
 	testenv.NeedFull(t, "it plays many incidents")
 	t.Parallel()
 
-	var named, wrong, unexplained, single, unsteady int
+	var named, wrong, single, unsteady int
 	for seed := *blameSeed; seed < *blameSeed+*blameScenes; seed++ {
 		s := runBlameScene(t, seed)
 		scene := fmt.Sprintf("-blame-seed %d (%s)", seed, strings.Join(s.injected, " and "))
@@ -83,11 +82,7 @@ func TestBlameFollowsTheTruth(t *testing.T) {
 		}
 
 		named++
-		switch {
-		case s.unexplained:
-			unexplained++
-			t.Logf("%s: the first cause was unexplained", scene)
-		case s.first != "":
+		if s.first != "" {
 			wrong++
 			t.Logf("%s: %s", scene, s.first)
 		}
@@ -100,60 +95,10 @@ func TestBlameFollowsTheTruth(t *testing.T) {
 		}
 	}
 
-	t.Logf("%d scenes had a delay; the first cause was wrong in %d and unexplained in %d; "+
-		"%d of %d with one cause changed their account", named, wrong, unexplained, unsteady, single)
-	if 20*wrong > named || 20*unexplained > named || 10*unsteady > single {
-		t.Error("want at most 5 % wrong, at most 5 % unexplained, and at most 10 % changed")
-	}
-}
-
-func TestBlameSaysWhenItsCauseHasEnded(t *testing.T) {
-	addWorker := func(s *blameScene, _ *stream) {
-		k := s.worker("new", 3*int(s.slots), 0)
-		k.offer = []cell.Operation{"op", "special"}
-		k.start()
-	}
-	keepOneWorker := func(s *blameScene, _ *stream) {
-		for _, k := range s.workers[1:] {
-			k.drain()
-		}
-	}
-	lift := func(s *blameScene, target *stream) {
-		target.policy.Epoch, target.policy.Pauses, target.policy.RunningMax = 3, "", 0
-		s.tenant(target.policy)
-	}
-
-	for name, c := range map[string]struct{ inject, end func(*blameScene, *stream) }{
-		"pause":          {(*blameScene).pause, lift},
-		"cap":            {(*blameScene).capRunning, lift},
-		"lost workers":   {keepOneWorker, addWorker},
-		"growth":         {(*blameScene).grow, addWorker},
-		"missing worker": {(*blameScene).removeOperation, addWorker},
-	} {
-		s := &blameScene{incident: newCell(t, 1), own: map[cell.TenantID][]cause.Reason{}}
-		s.load = 0.6
-		s.addTenants(func() (cell.Weight, float64) { return cell.WeightDefault, 1 })
-		s.enlarge(0)
-		s.pass(time.Minute)
-
-		// ended reports whether the account says so at any time in the next seconds.
-		ended := func(seconds int) (said bool) {
-			for range seconds {
-				s.pass(time.Second)
-				standing, _ := s.lead.Query().Measures(s.now).Standing(s.lane)
-				said = said || standing.Account().Facts.Ended
-			}
-			return said
-		}
-
-		c.inject(s, s.streams[0])
-		if ended(120) {
-			t.Errorf("%s: the cause is said to have ended while it lasts", name)
-		}
-		c.end(s, s.streams[0])
-		if !ended(15) {
-			t.Errorf("%s: the cause is not said to have ended", name)
-		}
+	t.Logf("%d scenes had a delay; the first cause was wrong in %d; "+
+		"%d of %d with one cause changed their account", named, wrong, unsteady, single)
+	if 20*wrong > named || 10*unsteady > single {
+		t.Error("want at most 5 % wrong, and at most 10 % changed")
 	}
 }
 
@@ -252,12 +197,12 @@ func (s *blameScene) checkBlame(id cell.TenantID, a cause.Account) {
 }
 
 func (s *blameScene) describe(id cell.TenantID, a cause.Account) string {
-	return fmt.Sprintf("at %v, %s is told: %s %v", s.since(s.now), id, a.Sentence(), a.Evidence())
+	return fmt.Sprintf("at %v, %s is told: %s (%s)", s.since(s.now), id, a.Sentence(), a.Parts.Text())
 }
 
 func (s *blameScene) note(id cell.TenantID, a cause.Account) {
 	if !s.named && !slices.Contains(s.shared, a.Cause) && !slices.Contains(s.own[id], a.Cause) {
-		s.first, s.unexplained = s.describe(id, a), a.Cause == cause.Unexplained
+		s.first = s.describe(id, a)
 	}
 	s.named = true
 	s.accounts[id] = slices.Compact(append(s.accounts[id], a.Diagnosis))
@@ -268,9 +213,8 @@ func (s *blameScene) changes() string {
 	for _, stream := range s.streams {
 		all := s.accounts[stream.policy.Tenant]
 		for i := 1; i < len(all); i++ {
-			detail := all[i].Cause == cause.LongRuns ||
-				all[i].Cause == cause.OperationHangs && all[i-1].Cause == cause.SlowOperation
-			if all[i].Cause != all[i-1].Cause && !detail || all[i-1].Neighbour != "" {
+			limited := all[i].Cause == cause.OperationHangs && all[i-1].Cause == cause.TooFewWorkers
+			if all[i].Cause != all[i-1].Cause && !limited || all[i-1].Neighbour != "" {
 				return fmt.Sprintf("the account of %s changed: %v", stream.policy.Tenant, all)
 			}
 		}
@@ -318,7 +262,6 @@ func (s *blameScene) flood(target *stream) {
 
 func (s *blameScene) hang(target *stream) {
 	s.accuse(target)
-	s.expect(target, cause.LongRuns)
 	target.run = time.Hour
 	jobs := s.slots * s.between(0, 1)
 	s.sendJobs(target, jobs, target.run)
@@ -326,7 +269,7 @@ func (s *blameScene) hang(target *stream) {
 }
 
 func (s *blameScene) loseWorkers(*stream) {
-	s.shared = append(s.shared, cause.WorkersLost, cause.Fault)
+	s.shared = append(s.shared, cause.TooFewWorkers, cause.Fault)
 	end := []func(*worker){(*worker).drain, (*worker).kill}[s.rng.IntN(2)]
 	for _, k := range s.workers[max(1, int(0.7*s.load*float64(len(s.workers)))):] {
 		if slices.Contains(k.offer, "op") {
@@ -372,7 +315,7 @@ func (s *blameScene) update(target *stream, change func(*tenancy.TenantPolicy)) 
 }
 
 func (s *blameScene) capRunning(target *stream) {
-	s.expect(target, cause.RunningCap, cause.LimitLowered)
+	s.expect(target, cause.RunningCap)
 	s.update(target, func(p *tenancy.TenantPolicy) { p.RunningMax = max(1, int64(target.slots/2)) })
 }
 
@@ -412,19 +355,19 @@ func (s *blameScene) removeOperation(target *stream) {
 
 // hangProvider makes a small operation hang for all tenants.
 func (s *blameScene) hangProvider(*stream) {
-	s.shared = append(s.shared, cause.SlowOperation, cause.OperationHangs)
+	s.shared = append(s.shared, cause.TooFewWorkers, cause.OperationHangs)
 	s.slower["sms"] = 3000
 }
 
 func (s *blameScene) slowDatabase(*stream) {
-	s.shared = append(s.shared, cause.SlowJobs)
+	s.shared = append(s.shared, cause.TooFewWorkers)
 	s.slower["op"] = s.between(3, 6)
 	s.slower["sms"] = max(s.slower["sms"], s.slower["op"])
 }
 
 // holdSlots reserves half of the slots for a tenant that hardly uses them.
 func (s *blameScene) holdSlots(*stream) {
-	s.shared = append(s.shared, cause.HeldSlots)
+	s.shared = append(s.shared, cause.TooFewWorkers)
 	policy := tenancy.TenantPolicy{Tenant: "reserver", Weight: cell.WeightDefault}
 	policy.Reservation[s.lane.Class.Index()] = cell.Rate(s.slots / 2 * cell.Unit)
 	s.tenant(policy)

@@ -84,11 +84,6 @@ func TestAHungOperationIsNamedAndNoTenantIsBlamed(t *testing.T) {
 	if len(s.accusations) > 0 {
 		t.Error(s.accusations[0])
 	}
-	for late, a := range s.lateAccounts {
-		if a.Cause == cause.OperationHangs && !a.Facts.Ended {
-			t.Errorf("after the recovery, %s", s.describe(late.policy.Tenant, a))
-		}
-	}
 }
 
 func TestABackfillIsNamedAndStillAsksForWorkers(t *testing.T) {

@@ -111,15 +111,3 @@ func (q *Query) offersOf(id cell.Lane, operations []measure.OperationJobs) uint6
 	})
 	return q.core.sched.Query().OfferSets(most.Operation)
 }
-
-// largestOperation returns the operation with the most jobs among those of exactly these offer
-// sets, or "" if there is none.
-func (q *Query) largestOperation(operations []measure.OperationJobs, sets uint64) cell.Operation {
-	var largest measure.OperationJobs
-	for _, o := range operations {
-		if o.Jobs > largest.Jobs && q.core.sched.Query().OfferSets(o.Operation) == sets {
-			largest = o
-		}
-	}
-	return largest.Operation
-}

@@ -79,7 +79,6 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 		sample.StartsLeft = sample.Policy.Starts.Jobs - q.core.sched.Query().RecentStarts(id.Tenant)
 		longest, _ := q.core.sched.Query().LongestWait(id)
 		sample.Longest = longest.Parts.Total()
-		sample.Awaited = q.largestOperation(sample.Operations, sample.Offers)
 		q.sampleOperationWaits(now, id, sample.Operations)
 	}
 	limit := measure.LimitOf(&sample.Oldest.Parts)
@@ -175,7 +174,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	sample.Stalled, sample.Unpolled = q.sessions.doubtfulSlots(now)
 	sample.Running, sample.RunningTotal = q.sampleRunning()
 	sample.OffersOf = func(op cell.Operation) uint64 { return q.core.sched.Query().OfferSets(op) }
-	sample.RunningMax = q.operationRunningMax
+	sample.Budgeted = q.budgeted
 	sample.Limited = q.sampleLimited()
 	sample.Slowed, _ = q.slowedSlots()
 	sample.Worker = func(session string) change.WorkerSample {

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -30,18 +29,15 @@ func (q *Query) sampleRunning() (jobs []measure.RunningJob, total int) {
 	return jobs, step * len(jobs)
 }
 
-// operationRunningMax returns how many jobs of an operation its concurrency budgets let run at once
-// in all cells, or 0 if it has none.
-func (q *Query) operationRunningMax(op cell.Operation) (most int64) {
+// budgeted reports whether a concurrency budget covers an operation.
+func (q *Query) budgeted(op cell.Operation) bool {
 	_, shares := q.core.state.Budgets()
 	for i := range shares {
-		b := &shares[i].Budget
-		if units := b.Operations.Of(string(op)); units > 0 && b.Limit.Per == 0 {
-			jobs := max(1, b.Limit.Units/units)
-			most = min(cmp.Or(most, jobs), jobs)
+		if b := &shares[i].Budget; b.Operations.Of(string(op)) > 0 && b.Limit.Per == 0 {
+			return true
 		}
 	}
-	return most
+	return false
 }
 
 // recallRuns passes on the run times of a lane's oldest jobs. It does so when the lane first runs a

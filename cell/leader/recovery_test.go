@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -68,55 +67,16 @@ func TestAnImportIsItsOwnCauseAgainAfterAFreeze(t *testing.T) {
 	}
 }
 
-func TestAFaultEndsWhenItsWorkerIsReplaced(t *testing.T) {
+func TestAFaultLastsWhileItsWorkerIsNotReplaced(t *testing.T) {
 	s := &blameScene{incident: newCell(t, 1)}
 	s.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, 100*s.slots, 4*time.Second)
 	s.pass(time.Minute)
-	ended := func() bool {
-		s.wantOngoing(cause.Diagnosis{Cause: cause.Fault})
-		return s.situation().Incidents[0].Facts.Ended
-	}
 
 	s.workers[0].kill()
 	s.pass(15 * time.Second)
-	for second := range 120 {
+	for range 120 {
 		s.pass(time.Second)
-		if ended() {
-			t.Fatalf("the fault ends after %d s without a replacement", 15+second)
-		}
-	}
-
-	s.addWorker(s.workers[0].slots, "op")
-	s.pass(15 * time.Second)
-	if all := s.situation().Incidents; !all[0].Over && !ended() {
-		t.Errorf("the fault outlasts the replacement: %v", all[0].Evidence())
-	}
-}
-
-// The scheduler stops missing a dead worker after five minutes, which replaces nobody.
-func TestAFaultOutlastsTheMemoryOfAnUnreplacedWorker(t *testing.T) {
-	const workers = 6 // so that over four fifths of the slots remain
-
-	var s *blameScene
-	for seed := uint64(1); s == nil || len(s.workers) != workers; seed++ {
-		s = newEvenScene(t, seed, 0.9, defaultIsolation())
-	}
-	s.pass(2 * time.Minute)
-	s.workers[0].kill()
-
-	var reported bool
-	for range 50 {
-		s.pass(10 * time.Second)
-		for _, x := range s.situation().Incidents {
-			isFault := !x.Over && x.Cause == cause.Fault
-			reported = reported || isFault
-			if isFault && x.Facts.Ended {
-				t.Fatalf("the fault has ended without a replacement: %v", x.Evidence())
-			}
-		}
-	}
-	if !reported {
-		t.Error("the dead worker was never reported")
+		s.wantOngoing(cause.Diagnosis{Cause: cause.Fault})
 	}
 }
 
@@ -152,33 +112,6 @@ func TestAWorkerWhoseJobsChangeCellsIsNotSilent(t *testing.T) {
 	s.leases[0].state = leaseParted
 	if s.silent(later) {
 		t.Error("the source misses a worker that reports to the target")
-	}
-}
-
-// There are more tenants than slots, so most have no running job at any one time.
-func TestAnOutageHasEndedForEveryTenant(t *testing.T) {
-	s := &blameScene{incident: newCell(t, 1)}
-	s.usual = 3 * time.Second
-	for n := range 60 {
-		each := &stream{slots: 0.7 * s.slots / 60, policy: tenancy.TenantPolicy{
-			Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault,
-		}}
-		s.streams = append(s.streams, each)
-		s.tenant(each.policy)
-		s.arrive(each)
-	}
-	s.pass(time.Minute)
-	s.interrupt((*worker).drain, 75*time.Second)
-	s.pass(80 * time.Second)
-	s.wantOngoing(cause.Diagnosis{Cause: cause.NoWorker})
-
-	for range 90 {
-		s.pass(time.Second)
-		for late, a := range s.lateAccounts {
-			if a.Cause == cause.NoWorker && !a.Facts.Ended {
-				t.Fatal(s.describe(late.policy.Tenant, a))
-			}
-		}
 	}
 }
 
@@ -223,7 +156,7 @@ func TestStoppedWorkersAreAnIncidentUntilTheyAreReplaced(t *testing.T) {
 		if !ongoing(x) {
 			t.Fatalf("there is no incident %d min after half of the workers stopped", minute)
 		}
-		x.wantOngoing(cause.Diagnosis{Cause: cause.WorkersLost})
+		x.wantOngoing(cause.Diagnosis{Cause: cause.TooFewWorkers})
 	}
 
 	x = flooded()

@@ -94,7 +94,7 @@ func TestASecondHungTenantDoesNotHideTheFirst(t *testing.T) {
 	}
 
 	s.streams = s.streams[:1]
-	s.wantCause(cause.LongRuns)
+	s.wantCause(cause.OwnVolume)
 }
 
 func TestAWorkerWithTwoLongJobsIsNotStuck(t *testing.T) {

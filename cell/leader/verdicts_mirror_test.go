@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -108,26 +107,6 @@ func TestAShortageKeepsItsCauseAfterAnElection(t *testing.T) {
 		s.pass(90 * time.Second)
 		s.wantCause(cause.TooFewWorkers)
 	})
-}
-
-func TestOnlyAnInteractiveBackfillIsSentToTheBatchClass(t *testing.T) {
-	for _, class := range cell.Classes() {
-		t.Run(fmt.Sprint(class), func(t *testing.T) {
-			s := newEvenScene(t, 1, 0.5, defaultIsolation())
-			s.lane.Class = class
-			s.pass(time.Minute)
-			s.backfill("sms")
-			s.wantReasons(30, "operation_floods", "too_few_workers")
-
-			advised := false
-			for _, a := range s.lateAccounts {
-				advised = advised || strings.Contains(a.Mitigation(""), "batch class")
-			}
-			if advised != (class == cell.ClassInteractive) {
-				t.Errorf("the batch class is advised: %v", advised)
-			}
-		})
-	}
 }
 
 // backfill submits a few jobs for each of many new tenants.

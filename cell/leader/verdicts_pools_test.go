@@ -92,12 +92,8 @@ func TestAShortageOfOneKindOfWorkerIsNobodysFault(t *testing.T) {
 	eachTwoPools(t, func(t *testing.T, s *blameScene) {
 		s.addReports(10)
 
-		// Until a first report has finished, the reports could also hang.
-		s.wantAccounts(30, func(_ cell.TenantID, a cause.Account) bool {
-			return a.Cause == cause.TooFewWorkers || a.Cause == cause.Unexplained
-		})
-		s.wantAccounts(150, func(_ cell.TenantID, a cause.Account) bool {
-			return a.Cause == cause.TooFewWorkers && a.Operation == report && !a.Facts.Ended
+		s.wantAccounts(180, func(_ cell.TenantID, a cause.Account) bool {
+			return a.Cause == cause.TooFewWorkers
 		})
 		s.wantIncident(1)
 		s.wantNobodyBlamed()
@@ -131,40 +127,37 @@ func TestAFloodOfMailExplainsNoLateReport(t *testing.T) {
 	})
 }
 
-func TestTheLossOfOneKindOfWorkerIsNamed(t *testing.T) {
+func TestTheLossOfOneKindOfWorkerIsNoTenantsFault(t *testing.T) {
 	eachTwoPools(t, func(t *testing.T, s *blameScene) {
 		s.addReports(2)
 		s.pass(2 * time.Minute)
 		s.workers[2].drain()
 		s.addReports(0.5)
 		s.pass(2 * time.Minute)
-		s.wantCause(cause.WorkersLost)
+		s.wantCause(cause.TooFewWorkers)
 		s.wantNobodyBlamed()
 	})
 }
 
 // The reports are all that their workers run, but only a small part of their tenants' work.
-func TestOneKindOfJobThatHangsIsNamed(t *testing.T) {
+func TestOneKindOfJobThatHangsIsNoTenantsFault(t *testing.T) {
 	eachTwoPools(t, func(t *testing.T, s *blameScene) {
 		s.arrive(&stream{policy: s.streams[0].policy, slots: 4})
 		s.addReports(2)
 		s.pass(3 * time.Minute)
 		s.slower = map[cell.Operation]float64{report: 3000}
 		s.pass(3 * time.Minute)
-
-		if a := s.wantCause(cause.SlowOperation); a.Operation != report || !s.advisesCancelling() {
-			t.Errorf("the advice for %q is %v", a.Operation, a.Commands("", "", ""))
-		}
+		s.wantCause(cause.TooFewWorkers)
 	})
 }
 
-func TestNoOperationIsNamedIfBothKindsOfJobHaveSlowed(t *testing.T) {
+func TestNoTenantIsBlamedIfBothKindsOfJobHaveSlowed(t *testing.T) {
 	eachTwoPools(t, func(t *testing.T, s *blameScene) {
 		s.addReports(2)
 		s.pass(3 * time.Minute)
 		s.slower = map[cell.Operation]float64{report: 5, "op": 5}
 		s.pass(3 * time.Minute)
-		s.wantCause(cause.SlowJobs)
+		s.wantCause(cause.TooFewWorkers)
 	})
 }
 
@@ -191,6 +184,6 @@ func TestSeveralHungOperationsThatFillACapExplainLateMail(t *testing.T) {
 	send(2, 8*time.Hour)
 	s.pass(2 * time.Minute)
 
-	s.wantCause(cause.SlowOperation)
+	s.wantCause(cause.Unexplained)
 	s.wantIncident(30)
 }

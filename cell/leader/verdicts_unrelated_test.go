@@ -53,7 +53,7 @@ func TestRetriesThatFillACapAreNoTenantsFault(t *testing.T) {
 	s.failMail(2.5)
 	s.pass(25 * time.Second) // the failures take a while to stand out
 
-	if seen := s.wantReasons(30, "unexplained"); seen == nil {
+	if seen := s.wantReasons(30, "unexplained", "too_few_workers"); seen == nil {
 		t.Error("no job was late")
 	}
 	s.wantNobodyBlamed()
@@ -106,7 +106,7 @@ func TestAFrozenReportWorkerExplainsLateReports(t *testing.T) {
 		s.workers[1].kill()
 		s.pass(50 * time.Second)
 		s.wantAccounts(30, func(_ cell.TenantID, a cause.Account) bool {
-			return a.Cause == cause.Fault || a.Cause == cause.WorkersLost
+			return a.Cause == cause.Fault || a.Cause == cause.TooFewWorkers
 		})
 		s.wantNobodyBlamed()
 	})
@@ -136,38 +136,6 @@ func TestALoweredBudgetIsNotOtherTenantsFault(t *testing.T) {
 		})
 		s.wantIncident(1)
 	})
-}
-
-// These are the mirror images: a tenant floods the budget before or after it is lowered.
-func TestALoweredBudgetExcusesNoFlood(t *testing.T) {
-	for name, floodsFirst := range map[string]bool{"before": true, "after": false} {
-		t.Run(name, func(t *testing.T) {
-			s, setBudget := newBudgetScene(t, 1)
-			if !floodsFirst {
-				setBudget(1.2)
-			}
-			s.sendJobs(s.streams[1], 3000, s.usual/50)
-			s.pass(10 * time.Second)
-			setBudget(0.6)
-			s.wantAccounts(60, func(_ cell.TenantID, a cause.Account) bool {
-				return a.Responsible() != cause.Operator
-			})
-			s.wantIncident(1)
-		})
-	}
-}
-
-func TestALoweredBudgetThatSufficedExplainsNoLaterBacklog(t *testing.T) {
-	s, setBudget := newBudgetScene(t, 1)
-	setBudget(1.4)
-	s.pass(time.Minute)
-	for _, each := range s.streams {
-		each.slots *= 2
-	}
-
-	if seen := s.wantReasons(60, "budget_drained", "budget"); seen == nil {
-		t.Error("no job was late")
-	}
 }
 
 // A plain HTTP worker does not number its calls, and may stay silent until its job has finished.

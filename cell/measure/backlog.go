@@ -31,13 +31,14 @@ const (
 // backlog is the state of a lane's present backlog. It is kept for a [calmTime] after the
 // last long wait, so that a relapse continues it.
 type backlog struct {
-	cause.Diagnosis // the ledger's
+	cause.Diagnosis // the ledger's; see reported
 
 	ledger  cause.Ledger
 	updated cell.Instant
 	// ignored is the limit of the oldest job, while the ledger follows LaneSample.Others instead.
 	ignored cell.WaitPart
 	opened  bool // the ledger has the time before this leader
+	slowed  bool // see cause.Lane.WasSlowed
 	// pace is the time that each waiting job added, when the tenant's own jobs last held up the lane.
 	pace    cause.Part
 	missing float64 // the part of the slots, in the round before
@@ -47,6 +48,11 @@ type backlog struct {
 	owed cause.Part
 	// recovery is the seconds for which the lane may still lack slots because workers were missing.
 	recovery float64
+}
+
+// reported returns the diagnosis without the distinction that only the ledger needs.
+func (b *backlog) reported() cause.Diagnosis {
+	return cause.Diagnosis{Cause: b.Cause.Measured(), Neighbour: b.Neighbour}
 }
 
 // inquiry is a backlog's part of a round.
@@ -60,13 +66,10 @@ type inquiry struct {
 	waited    time.Duration // their total
 	pause     *tenancy.Pause
 	probation cell.Operation
-	capped    bool // the tenant has a running cap
 
 	hadProbation bool // see activity.probation
 
-	keysWithheld                bool           // see LaneSample
-	awaited                     cell.Operation // likewise
-	moving, split, beganInSplit bool           // likewise
+	keysWithheld, beganInSplit bool // see LaneSample
 
 	// Decide sets the remaining fields.
 	account *cause.Account
@@ -79,7 +82,7 @@ func (r *Round) beginInquiry(t *lateness, data *laneData, within time.Duration) 
 	if r.began.Sub(t.backlog.updated) > max(calmTime(within), 2*r.interval()) {
 		t.backlog = backlog{ignored: t.backlog.ignored}
 	}
-	data.judged.Was = t.backlog.Diagnosis
+	data.judged.Was, data.judged.WasSlowed = t.backlog.Diagnosis, t.backlog.slowed
 	if data.late == 0 && t.evidence == nil && t.stranded == nil {
 		t.backlog.ledger.Shrink(data.longest)
 		t.backlog.owed.Seconds = min(t.backlog.owed.Seconds, data.longest.Seconds())
@@ -113,14 +116,14 @@ func (r *Round) settle(data *laneData, verdict *cause.Verdict) {
 	ahead.Seconds *= data.judged.Unusual() / 2
 	a, overdue := inq.ledger.Account(inq.target, ahead)
 	inq.Diagnosis, inq.charges.Wait, inq.charges.Overdue = a.Diagnosis, a.Parts, overdue
+	inq.slowed = a.Responsible() != cause.Tenant && (inq.slowed || verdict.Slowed())
 
 	// An outage or a pause needs action, whoever is responsible for the wait so far.
 	if inq.outage.Cause != cause.Unknown {
 		inq.outage.Parts, inq.outage.Sides = a.Parts, a.Sides
 		a = inq.outage
 	}
-	a.Facts.Ended = inq.outage.Cause != cause.WorkersLost && data.hasEnded(a.Cause, verdict)
-	a.Facts.Draining = a.Facts.Stale && data.judged.Load.Shrinking()
+	a.Cause = a.Cause.Measured()
 	inq.account = &a
 }
 
@@ -172,7 +175,7 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 		found, seconds := r.explain(data, verdict, part), due*weight
 		if found.Responsible() == cause.Tenant && (missing == 0 || inq.pace.Seconds == 0) {
 			inq.pace = cause.Part{Cause: found.Cause, Seconds: data.judged.Pace() * (1 - missing)}
-		} else if missing == 0 && (found.Cause.Slow() || found.Cause.Row().Slots) {
+		} else if missing == 0 && (found.Cause.LimitsOperation() || found.Cause.Row().Slots) {
 			inq.pace = cause.Part{} // the tenant is no longer blamed for the jobs that are still waiting
 		}
 
@@ -201,11 +204,8 @@ func (r *Round) charge(data *laneData, verdict *cause.Verdict) {
 // expectRecovery takes up an outage that a new ledger finds in its wait. It ended before ledgerFrom
 // or under another leader, so countLoss has not seen it.
 func (inq *inquiry) expectRecovery() {
-	for _, p := range inq.ledger.Wait() {
-		outage := p.Cause == cause.NoWorker || p.Cause == cause.WorkersLost || p.Cause == cause.Fault
-		if recovery := recoveryFactor * p.Seconds; outage && recovery > inq.recovery {
-			inq.recovery, inq.owed.Cause = recovery, p.Cause
-		}
+	if outage := inq.ledger.Outage(); recoveryFactor*outage.Seconds > inq.recovery {
+		inq.recovery, inq.owed.Cause = recoveryFactor*outage.Seconds, outage.Cause
 	}
 }
 
@@ -270,7 +270,7 @@ func (r *Round) open(inq *inquiry) {
 // stops reports whether a cause is a pause or an outage that is being observed now.
 func (inq *inquiry) stops(a *cause.Account, part cell.WaitPart) bool {
 	absent := a.Cause == cause.NoWorker && part == cell.WaitNoWorker && inq.evidence.SeenEnough()
-	return !a.Facts.Stale &&
+	return !a.Stale &&
 		(absent || a.Cause.Category() == cause.Fault || inq.evidence.Blocked == cause.Paused)
 }
 
@@ -284,9 +284,7 @@ func (r *Round) missing(data *laneData) (float64, cause.Account) {
 	case (p.losing || p.stalled > 0) && part > deadMin:
 		return part, cause.Of(cause.Fault)
 	case part > stoppedMin:
-		a := cause.Of(cause.WorkersLost)
-		a.Facts.Slots, a.Facts.EarlierSlots = float32(p.installed), float32(before)
-		return part, a
+		return part, cause.Of(cause.WorkersLost)
 	}
 	return 0, cause.Account{}
 }
@@ -340,10 +338,10 @@ func (r *Round) endInquiry(l *lane, inq *inquiry, late int64) {
 
 	t.lastLate = r.began
 	t.charges.Add(inq.charges)
-	r.c.attribute(l, inq.Diagnosis, late)
+	r.c.attribute(l, inq.reported(), late)
 	if inq.account != nil {
 		t.account = inq.account
-	} else if t.account == nil || t.account.Diagnosis != inq.Diagnosis {
-		t.account = &cause.Account{Diagnosis: inq.Diagnosis}
+	} else if t.account == nil || t.account.Diagnosis != inq.reported() {
+		t.account = &cause.Account{Diagnosis: inq.reported()}
 	}
 }

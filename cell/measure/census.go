@@ -146,15 +146,11 @@ func (r *Round) countLate(id cell.TenantID, l *lane) {
 		account = &cause.Account{}
 	}
 
-	example := census.Example{Tenant: id}
-	if account.Cause == cause.LimitLowered && l.activity.limits != nil {
-		example.Detail = l.activity.limits.loweredName
-	}
 	r.seen.census.Add(census.Trouble{
 		Reason: account.Cause.String(), OwnLimit: containsFlood(account.Cause), Since: run.since,
 		Plan: string(r.c.source.Plan(id)), Operation: string(account.Operation),
 		ConcurrencyKey: run.key,
-	}, 1, example)
+	}, 1, census.Example{Tenant: id})
 }
 
 // expireRejections forgets a tenant's rejections once they have stopped.

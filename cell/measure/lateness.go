@@ -35,7 +35,7 @@ func (r *Round) Late() iter.Seq[Late] {
 				due := min(float64(data.claim.Reservation)/r.classes[i].slotCost, data.demand)
 				if !yield(Late{
 					Lane:      cell.Lane{Tenant: data.tenant.id, Class: class},
-					Diagnosis: data.inquiry.Diagnosis,
+					Diagnosis: data.inquiry.reported(),
 					Charges:   data.inquiry.charges,
 					Jobs:      data.late,
 					Overdue:   data.overdue,

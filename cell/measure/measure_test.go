@@ -227,7 +227,7 @@ func TestEachMissedHourHasItsCause(t *testing.T) {
 	}{
 		{cell.WaitUnasked, cause.Fault, Failure},
 		{cell.WaitRunningCap, cause.RunningCap, Normal},
-		{cell.WaitNeighbours, cause.Unexplained, Overload},
+		{cell.WaitNeighbours, cause.TooFewWorkers, Overload},
 		{cell.WaitSuspended, cause.Move, Migration},
 	}
 	for i, h := range hours {

@@ -69,7 +69,7 @@ func (c *Cell) Recall(j Job, finished cell.Instant, ran time.Duration, mayBeSlow
 	return true
 }
 
-// reviewRunTimes finds the slow operations, and the usual load of all.
+// reviewRunTimes finds the slow operations.
 func (r *Round) reviewRunTimes() {
 	c := r.c
 	for _, j := range r.cell.Running {
@@ -80,19 +80,15 @@ func (r *Round) reviewRunTimes() {
 	queued := c.summary.Classes[0].Ready+c.summary.Classes[1].Ready > 0
 	unsampled := float32(max(1, r.cell.RunningTotal)) / float32(max(1, len(r.cell.Running)))
 
-	r.slow, r.usualLoads = map[cell.Operation]*cause.Slowdown{}, map[cell.Operation]float32{}
-	r.suspected = map[cell.Operation]bool{}
+	r.slow, r.suspected = map[cell.Operation]*cause.Slowdown{}, map[cell.Operation]bool{}
 	for name, op := range c.runTimes { // order-free: entries are independent
 		s, slow := op.Review(r.interval(), queued)
 		op.run = max(s.Run, s.UsualRun)
-		r.usualLoads[name] = s.UsualHeld
 		r.suspected[name] = s.Suspected
 		if slow {
 			s.Operation = name
 			s.Held *= unsampled
-			if r.cell.RunningMax != nil {
-				s.Limit = int32(r.cell.RunningMax(name))
-			}
+			s.Budgeted = r.cell.Budgeted != nil && r.cell.Budgeted(name)
 			r.slow[name] = new(s)
 		}
 		op.slowdown = r.slow[name]
@@ -121,43 +117,4 @@ func (r *Round) addSlowdowns(l *cause.Lane, operations []OperationJobs) {
 			l.Slow = append(l.Slow, s)
 		}
 	}
-}
-
-// runsAlone reports whether an operation's workers have run no other.
-func (r *Round) runsAlone(operation cell.Operation) bool {
-	own := r.c.offersOf(operation)
-	for name := range r.usualLoads { // order-free: any one suffices
-		if name != operation && r.c.offersOf(name)&own != 0 {
-			return false
-		}
-	}
-	return own != 0
-}
-
-// usualLoad returns the slots that the operations of a pool's lanes usually keep busy. Only a
-// slowdown needs it. It includes their healthy work in other pools, because an operation with
-// workers of its own would otherwise always be most of the work.
-func (r *Round) usualLoad(p *pool) (slots float64) {
-	if len(r.slow) == 0 {
-		return 0
-	}
-
-	// A single pool also runs the operations that have no job at the moment.
-	runs, others := r.operationsOf(p), p.offersElsewhere()
-	for _, name := range slices.Sorted(maps.Keys(r.usualLoads)) {
-		if runs == nil || runs[name] || (r.slow[name] == nil && r.c.offersOf(name)&others != 0) {
-			slots += float64(r.usualLoads[name])
-		}
-	}
-	return slots
-}
-
-// offersElsewhere returns the offers of the other pools that a pool's lanes use.
-func (p *pool) offersElsewhere() (offers uint64) {
-	for _, l := range p.all {
-		for _, other := range l.elsewhere {
-			offers |= other.pool.offers
-		}
-	}
-	return offers &^ p.offers
 }

@@ -27,9 +27,7 @@ func (bs Budgets) Set(shares []budget.Share) {
 	for i, share := range shares {
 		b := s.budgets.find(share.ID)
 		if b == nil || b.Budget != share.Budget {
-			old := b
-			b = s.budgets.newLocalBudget(share.Budget, old)
-			b.noteChange(s.now, old, share.Units)
+			b = s.budgets.newLocalBudget(share.Budget, b)
 			fresh = append(fresh, b)
 		}
 

@@ -50,8 +50,7 @@ func TestChangesAreUnfoldedOnlyForAProblem(t *testing.T) {
 
 func TestPagesOfferOnlyWhatTheDiagnosisAdvises(t *testing.T) {
 	for reason, advised := range map[string]bool{
-		"too_few_workers": true, "slow_operation": false, "operation_hangs": false,
-		"unexplained": false, "faulty_worker": false,
+		"too_few_workers": true, "operation_hangs": false, "unexplained": false,
 	} {
 		api := &fakeAPI{}
 		api.answer("GetOverview", &pb.GetOverviewResponse{

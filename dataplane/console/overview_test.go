@@ -166,7 +166,7 @@ func TestFailureTileCountsThrottledAttemptsApart(t *testing.T) {
 }
 
 func TestOverviewShowsWhatHangs(t *testing.T) {
-	hung := []*pb.Party{{Tenant: "acme", Delay: &pb.DelayAccount{Reason: "long_runs"}}}
+	hung := []*pb.Party{{Tenant: "acme", Delay: &pb.DelayAccount{Reason: "own_volume"}}}
 	api := &fakeAPI{}
 	api.answer("GetOverview", &pb.GetOverviewResponse{
 		Cells: []*pb.CellOverview{{Cell: "east", Slots: 12}}, Floods: hung, OwnDoing: hung,

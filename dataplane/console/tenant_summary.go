@@ -76,8 +76,8 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 			display.Number(now.GetLate()), jobs(all), delay.Text())
 		if !isAffected(now) {
 			v.Tone, v.Mark = "", "Late ("+delay.Label()+"), which does not count as an SLO breach"
-		} else if c.Operator() {
-			v.offerMitigations(delay, href("incident", "cell", o.GetCell()))
+		} else if c.Operator() && delay.Cause.HasMitigations() {
+			v.offer("Compare mitigations", href("incident", "cell", o.GetCell()))
 		}
 	}
 

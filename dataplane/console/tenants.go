@@ -6,7 +6,6 @@ import (
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/tenantpage"
 )
 
@@ -76,7 +75,7 @@ func tenantsSummary(o *pb.GetOverviewResponse, cell string) summary {
 	overall := overviewSummary(o)
 	overall.nameFloods(o, nil)
 	v := summary{Tone: overall.Tone, Mark: overall.Mark, Headline: overall.Headline}
-	if all := o.GetIncidents(); len(all) > 0 && problem.DelayOfIncident(all[0]).Cause.HasMitigations() {
+	if all := o.GetIncidents(); len(all) > 0 && hasMitigations(o, all[0]) {
 		v.offer("Compare mitigations", href("incident", "cell", cell))
 	} else if v.Tone != toneGood {
 		v.offer("Show all problems", Prefix)

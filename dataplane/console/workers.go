@@ -97,7 +97,7 @@ func hasBacklog(o *pb.GetOverviewResponse, cell string) bool {
 // many it would take to start them.
 func hasOtherCause(o *pb.GetOverviewResponse, cell string) bool {
 	incident := func(x *pb.Incident) bool {
-		return x.GetCell() == cell && !problem.DelayOfIncident(x).Cause.HasMitigations()
+		return x.GetCell() == cell && !hasMitigations(o, x)
 	}
 	hangs := func(p *pb.Problem) bool {
 		return p.GetKind() == problem.OperationHangs && problem.Subject(p).GetCell() == cell
@@ -110,7 +110,7 @@ func hasOtherCause(o *pb.GetOverviewResponse, cell string) bool {
 func noteEnough(p *page, o *pb.GetOverviewResponse) {
 	if all := o.GetIncidents(); len(all) > 0 {
 		p.Tone, p.Mark, p.Lead = toneBad, o.GetVerdict().GetMark(), all[0].GetSummary()
-		p.offerMitigations(problem.DelayOfIncident(all[0]), incidentURL(all[0]))
+		p.offerMitigations(o, all[0], incidentURL(all[0]))
 	} else if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
 		p.Lead = "There are enough workers: no tenant is delayed except by its own backlog, " +
 			"a limit or a pause."

@@ -85,7 +85,8 @@ func (a *analysis) run(ctx context.Context, o *pb.GetOverviewResponse) (*summary
 	if !a.forecast && !whole {
 		a.Incident = a.Recorded()
 	}
-	if !a.Cause.HasMitigations() || (a.forecast && a.Drained) {
+	pointless := a.forecast && (a.Drained || !problem.HasMitigations(o, a.cell, a.Cause))
+	if pointless || !a.Cause.HasMitigations() {
 		return &a.Findings, nil
 	}
 

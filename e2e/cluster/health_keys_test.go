@@ -238,5 +238,5 @@ func testExplainNamesHeldSlots(t *testing.T) {
 
 	c.must(c.submit(string(c.ClientConfig("acme").Token), 100))
 	c.await(`Held back: +\d of \d+ slots`, "status") // no job is late yet
-	c.await(`Free slots were held: \d for(?s:.*)more slots`, "explain", "explain acme")
+	c.await(`The free slots are held for other jobs`, "explain", "explain acme")
 }

@@ -29,7 +29,7 @@ func TestADroppedOperationIsNamed(t *testing.T) {
 		},
 		check: func(s *stage) {
 			harness.Pause(s.t, time.Minute)
-			if out := s.run("explain"); !strings.Contains(out, "workers that offer report") {
+			if out := s.run("explain"); !strings.Contains(out, "workers that run report") {
 				s.t.Errorf("explain does not name the operation:\n%s", out)
 			}
 		},

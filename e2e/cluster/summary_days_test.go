@@ -41,7 +41,7 @@ func planMistake(reason, flag, value, says string) day {
 }
 
 func wantOneFinding(s *stage) {
-	if out := s.run("explain"); strings.Count(out, "Cause:") != 1 {
+	if out := s.run("explain"); strings.Count(out, "Jobs:") != 1 {
 		s.t.Errorf("want one finding:\n%s", out)
 	}
 }
@@ -57,8 +57,8 @@ func wantStatus(pattern string) func(*stage) {
 // incidentDays returns the days on which most tenants are late or cannot submit.
 func incidentDays() map[string]day {
 	const late, rejected = `jobs of \w+ and \d other tenants are late, .* They wait `, "active tenants? cannot submit: .*"
-	lowCap := planMistake("limit_lowered", "--running-max", "1", late+"at the tenant's limit of running")
-	lowCap.check = wantStatus(`running cap was lowered for acme and 4 others on plan pro`)
+	lowCap := planMistake("running_cap", "--running-max", "1", late+"at the tenant's limit of running")
+	lowCap.check = wantStatus(`for acme and 4 others on plan pro, the running cap was reached`)
 
 	return map[string]day{
 		"a lowered cap": lowCap,

@@ -33,14 +33,13 @@ var reasonsLike = map[string]string{
 	"UNAUTHENTICATED": `BAD_KEYS_PER_ADDRESS_RATE`,
 
 	// Only the census reports these delays.
-	"concurrency_key": `own_volume own_limit running_cap start_rate limit organization_limit
+	"concurrency_key": `own_volume own_limit start_rate limit organization_limit
 		throttled`,
-	"operation_paused": `paused long_runs unknown_operation probation slow_operation_limited`,
+	"operation_paused": `paused unknown_operation probation`,
 
 	// These are incidents as soon as one tenant is late. So is the rejection of the workers.
-	"no_worker": `unknown unexplained neighbour too_few_workers workers_lost fault faulty_worker
-		stopping move budget_drained budget_lowered slow_operation slow_jobs slow_tenants held_slots
-		operation_hangs operation_floods operation_surge SESSIONS_MAX TENANT_SESSIONS_MAX OFFER_SETS_MAX
+	"no_worker": `unknown unexplained neighbour too_few_workers fault stopping move budget_drained
+		operation_hangs operation_floods SESSIONS_MAX TENANT_SESSIONS_MAX OFFER_SETS_MAX
 		GATEWAY_WORKERS_MAX FLEET_POOLS_MAX`,
 }
 
@@ -88,7 +87,9 @@ func TestEveryReasonHasAnIncident(t *testing.T) {
 	noError(t, err)
 	all := regexp.MustCompile(`(?m)^[A-Z_]+\b`).FindAllString(string(text), -1)
 	for r := range cause.Reason(cause.Count) {
-		all = append(all, r.String())
+		if r.Measured() == r {
+			all = append(all, r.String())
+		}
 	}
 
 	for _, reason := range all {

@@ -154,7 +154,7 @@ func (s *stage) wantEverywhere(green bool, says *regexp.Regexp) {
 	// An incident has a finding instead of the summary's sentence.
 	out := s.run("explain")
 	warns := strings.Contains(out, "Problem:") || strings.Contains(out, "active tenant")
-	if (green && warns) || (!green && !warns && !strings.Contains(out, "Cause:")) {
+	if (green && warns) || (!green && !warns && !strings.Contains(out, "Jobs:")) {
 		s.t.Errorf("explain disagrees:\n%s", out)
 	}
 

@@ -15,7 +15,6 @@ func (s *stage) noteJobs() {
 	defer s.mu.Unlock()
 
 	s.noteFailuresLocked()
-	s.noteImportLocked()
 
 	backlogs, awaited := map[string]tenantBacklog{}, map[string]bool{}
 	justNow := time.Now().Add(-2 * noteEvery)
@@ -26,7 +25,6 @@ func (s *stage) noteJobs() {
 		isSlow := in.takes > invoiceTakes && !in.imported
 		if isSlow && !in.started.IsZero() && in.finished.IsZero() {
 			s.record.note(jobsSlow, true)
-			s.record.note(jobsMayHang, true)
 		}
 		if in.waits() {
 			b := backlogs[in.tenant]
@@ -44,19 +42,6 @@ func (s *stage) noteJobs() {
 	for tenant, b := range backlogs {
 		s.noteBacklog(tenant, b)
 	}
-}
-
-// noteImportLocked records the time in which nobody can tell an import of long jobs from a flood
-// that hangs.
-func (s *stage) noteImportLocked() {
-	var outlasts, finished bool
-	for _, in := range s.sent {
-		if in.imported && !in.started.IsZero() {
-			outlasts = outlasts || time.Since(in.started) > 2*invoiceTakes
-			finished = finished || !in.finished.IsZero()
-		}
-	}
-	s.record.note(jobsMayHang, outlasts && !finished)
 }
 
 // noteFailuresLocked records the operations that have failed for a tenant, and not succeeded since.

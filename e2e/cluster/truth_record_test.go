@@ -40,7 +40,6 @@ const (
 	tenantMoving  = "a tenant is moving"
 	workerBroken  = "a worker fails every job"
 	jobsSlow      = "jobs run far longer than usual"
-	jobsMayHang   = "jobs are slow, or no job of an import has finished"
 )
 
 type workerState int

@@ -91,10 +91,8 @@ func claimsOfCondition(p *pb.Problem) (all []claim) {
 // claimsOfLedger returns the facts that the division of a tenant's wait needs.
 func claimsOfLedger(tenant string, parts []*pb.DelayPart) (all []claim) {
 	facts := map[string]string{
-		"fault": workersDead, "workers_lost": workersFewer, "faulty_worker": workerBroken,
-		"no_worker": "an operation has no worker", "move": tenantMoving,
-		"slow_operation": jobsSlow, "slow_jobs": jobsSlow, "slow_tenants": jobsSlow,
-		"operation_hangs": jobsSlow, "long_runs": jobsMayHang,
+		"fault": workersDead, "no_worker": "an operation has no worker", "move": tenantMoving,
+		"operation_hangs": jobsSlow,
 	}
 	for _, part := range parts {
 		if fact := facts[part.Reason]; fact != "" && part.Duration.AsDuration() >= partMin {

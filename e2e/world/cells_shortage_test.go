@@ -77,10 +77,8 @@ func (r *cellsRig) wantTooFewSlotsForReports(tenants []string, known bool) (said
 	}
 
 	for _, a := range accounts {
-		short := a.Cause == cause.TooFewWorkers && a.Operation == "report" && !a.Facts.Ended
-		open := a.Cause == cause.Unknown || a.Cause == cause.Unexplained
-		if !short && (known || !open) {
-			r.Errorf("at %.0f s: %s %q", r.now(), a.Sentence(), a.Evidence())
+		if a.Cause != cause.TooFewWorkers && (known || a.Cause != cause.Unknown) {
+			r.Errorf("at %.0f s: %s", r.now(), a.Sentence())
 		}
 	}
 	return said

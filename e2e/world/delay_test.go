@@ -116,7 +116,7 @@ func unequalTenants(change func(r *isolationRig, addLoad func(times float64))) f
 func ownDelays() []delaySituation {
 	return []delaySituation{{
 		name: "own backlog", status: "for a slot", provoke: backlog,
-		text: "more was submitted than a fair share of the slots can run", who: cause.Tenant,
+		text: "the tenant's jobs needed more than its share of the slots", who: cause.Tenant,
 	}, {
 		name: "running cap", status: "limit of running jobs",
 		cap: 1, provoke: backlog,
@@ -217,12 +217,12 @@ func incidents() []delaySituation {
 				stop()
 			}
 		}),
-		text: "workers stopped, and too few slots remained", who: cause.Platform,
+		text: "the jobs waited for a slot", who: cause.Platform,
 		status: "and 4 others disconnected",
 	}, {
 		name: "general growth", fleet: workersOf(6, 4),
 		provoke: unequalTenants(func(_ *isolationRig, addLoad func(float64)) { addLoad(2.5) }),
-		text:    "probably there were too few workers for the total load", who: cause.Platform,
+		text:    "the jobs waited for a slot", who: cause.Platform,
 		status: "for a slot",
 	}, {
 		name: "a neighbor's flood", fleet: workersOf(12, 4),

@@ -75,33 +75,7 @@ func TestAnOperationThatSlowsForAllTenantsComesFirst(t *testing.T) {
 	}
 }
 
-// Only exports run on their workers, so a limit would leave slots idle and help nobody.
-func TestNoBudgetIsAdvisedForAnOperationWithItsOwnWorkers(t *testing.T) {
-	afterACalmMinute(t, func(s exportScene) {
-		// Beside these jobs, the exports are not most of the work.
-		notify := jobKind{"notify", pb.Class_CLASS_INTERACTIVE, 1, 2}
-		s.steady("", s.small, notify, 0.3, 300)
-		s.steady("", s.small, exportsTaking(1), 0.15, 180)
-		s.sleepUntil(180)
-		s.steady("", s.small, exportsTaking(5), 0.75, 300)
-
-		named := false
-		for range 12 {
-			for _, x := range s.lookAfter(5 * time.Second).GetIncidents() {
-				a := problem.DelayOfIncident(x)
-				named = named || a.Cause == cause.SlowOperation
-				if advice := a.Mitigation(""); strings.Contains(advice, "concurrency budget") {
-					s.Errorf("at %.0f s, the advice is: %s", s.now(), advice)
-				}
-			}
-		}
-		if !named {
-			s.Error("the slow operation was never the cause")
-		}
-	})
-}
-
-func TestAnImportOfSlowerJobsIsNotOnlyToldToAddWorkers(t *testing.T) {
+func TestAnImportOfSlowerJobsDoesNotHideTheSlowdown(t *testing.T) {
 	for name, times := range map[string]float64{"slower": 4, "as usual": 1} {
 		t.Run(name, func(t *testing.T) {
 			afterACalmMinute(t, func(s exportScene) {
@@ -112,10 +86,8 @@ func TestAnImportOfSlowerJobsIsNotOnlyToldToAddWorkers(t *testing.T) {
 				if slices.ContainsFunc(o.GetConditions(), isSlowExport) != (times > 1) {
 					s.Errorf("the conditions are %v", o.GetConditions())
 				}
-				a := problem.DelayOfParty(append(o.GetOwnDoing(), nil)[0])
-				advice := a.Mitigation("")
-				if a.Cause != cause.OwnVolume || strings.Contains(advice, "handler") != (times > 1) {
-					s.Errorf("the cause is %s, and the advice: %s", a.Label(), advice)
+				if a := problem.DelayOfParty(append(o.GetOwnDoing(), nil)[0]); a.Cause != cause.OwnVolume {
+					s.Errorf("the reason is %s", a.Label())
 				}
 			})
 		})

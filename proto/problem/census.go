@@ -131,27 +131,21 @@ func describeLate(p *pb.Problem, g *pb.TenantGroup) {
 	a := Delay(&pb.DelayAccount{Reason: g.Reason, Operation: g.Operation})
 	p.Name, p.Command = MostLate, display.Command("explain")
 
-	ofPlan := []cause.Reason{cause.LimitLowered, cause.RunningCap, cause.StartRate, cause.ComputeLimit}
+	ofPlan := []cause.Reason{cause.RunningCap, cause.StartRate, cause.ComputeLimit}
 	if g.Plan != "" && slices.Contains(ofPlan, a.Cause) {
 		who += " on plan " + g.Plan
 		p.Command = display.Command("plan get", g.Plan)
 	}
 
-	otherLimit := func(s *pb.ProblemSubject) bool { return s.Detail != example.Detail }
-	switch {
-	case a.Cause == cause.ConcurrencyKey && g.ConcurrencyKey != "":
+	if a.Cause == cause.ConcurrencyKey && g.ConcurrencyKey != "" {
 		p.Summary += fmt.Sprintf("%s %s for the concurrency key %s.", who,
 			Verb(g.Tenants, "waits", "wait"), g.ConcurrencyKey)
 		p.Detail = "Check that the jobs are meant to share this key. More workers do not help."
 		return
-	case example.Detail != "" && !slices.ContainsFunc(g.Examples, otherLimit):
-		p.Summary += fmt.Sprintf("the %s was lowered for %s.", example.Detail, who)
-	default:
-		p.Summary += fmt.Sprintf("for %s, %s.", who, a.Text())
 	}
+	p.Summary += fmt.Sprintf("for %s, %s.", who, a.Text())
 
-	// Any other cause has an incident, which gives the advice. Unlike the census, it knows whether
-	// the cause has ended. So does a pause's own problem, and a backlog outlasts its pause.
+	// Any other reason has an incident, and a pause has a problem of its own. Those give the advice.
 	paused := a.Cause == cause.Paused || a.Cause == cause.OperationPaused
 	if a.Cause.Own() && !paused {
 		p.Detail = a.Mitigation(example.Cell)

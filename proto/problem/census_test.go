@@ -8,11 +8,10 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The census may stand below an incident that says that the same cause has ended.
 func TestCensusLeavesAdviceToIncidents(t *testing.T) {
 	for reason, advises := range map[cause.Reason]bool{
-		cause.Fault: false, cause.FaultyWorker: false, cause.NoWorker: false, cause.Move: false,
-		cause.WorkersLost: false, cause.TooFewWorkers: false, cause.OperationHangs: false,
+		cause.Fault: false, cause.NoWorker: false, cause.Move: false,
+		cause.TooFewWorkers: false, cause.OperationHangs: false,
 		cause.Paused: false, cause.OperationPaused: false,
 		cause.OwnVolume: true, cause.StartRate: true,
 	} {

@@ -21,14 +21,10 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 	}
 
 	m := &pb.DelayAccount{
-		Cause: a.Cause.Category().String(), Reason: a.Cause.String(), Evidence: a.Evidence(),
+		Cause: a.Cause.Category().String(), Reason: a.Cause.String(), OnHold: a.OnHold,
 		Operation: string(a.Operation), WorkerLabels: a.Labels,
 		Neighbour: string(a.Neighbour), NeighbourCell: string(a.NeighbourCell),
-		AdvisedSlots: a.Advised, NeighbourHangs: a.NeighbourHangs, Worker: a.Worker, Hangs: a.Hangs,
 		Parts: PartsTo(a.Parts), Responsible: PartiesTo(a.Parties()),
-		Ended: a.Facts.Ended, InBatch: a.Facts.InBatch, Succeeds: a.Facts.Succeeds,
-		OnHold:  a.Facts.OnHold,
-		Failing: a.Facts.Failing,
 	}
 	if a.Cause.Category() == cause.OwnLimit && a.Cause != cause.OwnLimit {
 		m.Limit = m.Reason
@@ -36,30 +32,21 @@ func DelayTo(a cause.Account, operator bool) *pb.DelayAccount {
 	return m
 }
 
-// Delay converts an account from the API. Of its facts, it only knows those that change the advice.
+// Delay converts an account from the API. It drops the causes that a cell of an earlier release
+// has inferred.
 func Delay(m *pb.DelayAccount) cause.Account {
 	reason := cmp.Or(cause.Named(m.GetReason()), cause.Named(m.GetCause()))
 	return cause.Account{
-		Cause: reason, Neighbour: cell.TenantID(m.GetNeighbour()),
+		Cause: reason.Measured(), Neighbour: cell.TenantID(m.GetNeighbour()),
 		Operation: cell.Operation(m.GetOperation()), Labels: m.GetWorkerLabels(),
-		NeighbourCell: cell.ID(m.GetNeighbourCell()),
-		Advised:       m.GetAdvisedSlots(), NeighbourHangs: m.GetNeighbourHangs(),
-		Worker: m.GetWorker(), Hangs: m.GetHangs(),
-		Facts: cause.Facts{
-			Ended: m.GetEnded(), InBatch: m.GetInBatch(), Succeeds: m.GetSucceeds(),
-			OnHold:  m.GetOnHold(),
-			Failing: m.GetFailing(),
-		},
-		Parts: Parts(m.GetParts()), Sides: parties(m.GetResponsible()),
+		NeighbourCell: cell.ID(m.GetNeighbourCell()), OnHold: m.GetOnHold(),
+		Parts: Parts(m.GetParts()).Measured(), Sides: parties(m.GetResponsible()),
 	}
 }
 
 // DivisionText says what a backlog's longest wait went to, as in "own jobs 62 s, silent workers 4 s".
 // It is empty if that is unknown.
-func DivisionText(m *pb.DelayAccount) string { return Parts(m.GetParts()).Text() }
-
-// ResponsibleText names who is responsible for a delay, as in "the tenant and the platform".
-func ResponsibleText(m *pb.DelayAccount) string { return Delay(m).ResponsibleText() }
+func DivisionText(m *pb.DelayAccount) string { return Delay(m).Parts.Text() }
 
 // PartsTo converts a division for the API.
 func PartsTo(parts cause.Parts) (all []*pb.DelayPart) {

@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func OfIncident(x *pb.Incident, leading time.Duration) *pb.Problem {
 		Count: x.GetLateJobs(), Tenants: x.GetTenantsHarmed(), StartTime: x.GetStartTime(),
 		Command: display.Command("incident", display.Flag("cell", x.GetCell())),
 	}
-	if a := DelayOfIncident(x); !a.Cause.HasMitigations() || a.NeighbourHangs {
+	if !DelayOfIncident(x).Cause.HasMitigations() {
 		p.Command = display.Command("explain") // no simulated mitigation frees these slots
 	}
 
@@ -42,4 +43,14 @@ func OfIncident(x *pb.Incident, leading time.Duration) *pb.Problem {
 		}
 	}
 	return p
+}
+
+// HasMitigations reports whether a simulation can compare the mitigations of a present delay in a
+// cell. It cannot if the slots are short beside a slow operation, whose jobs would fill new ones too.
+func HasMitigations(o *pb.GetOverviewResponse, cell string, r cause.Reason) bool {
+	inCell := func(s *pb.ProblemSubject) bool { return s.GetCell() == cell }
+	slow := slices.ContainsFunc(o.GetConditions(), func(p *pb.Problem) bool {
+		return p.GetKind() == OperationHangs && slices.ContainsFunc(p.GetSubjects(), inCell)
+	})
+	return r.HasMitigations() && (r != cause.TooFewWorkers || !slow)
 }

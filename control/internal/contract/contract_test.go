@@ -119,7 +119,7 @@ func TestADrainedBudgetIsOurs(t *testing.T) {
 	f := month()
 	miss(&f.Hours[5], hours.Waits{Late: 20}, cause.Diagnosis{Cause: cause.Drained, Neighbour: "hooli"})
 
-	const want = "Ours: Probably other tenants' jobs came first for a budget that tenants share."
+	const want = "Ours: The jobs waited for a budget that tenants share."
 	missed := contract.Write(f).Missed[0]
 	if got := missed.Whose + ": " + missed.Text; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -184,7 +184,7 @@ func (c *conditions) replaceCensus(late []*pb.Problem) {
 	}) {
 		p.Severity = max(p.Severity, most.Severity)
 
-		// The census knows what the tenants have in common, such as a plan whose limit was lowered.
+		// The census knows what the tenants have in common, such as a plan and its limit.
 		if cause.Named(c.overview.Census.Groups[0].Reason).Category() == cause.OwnLimit {
 			p.Detail = most.Summary
 		}

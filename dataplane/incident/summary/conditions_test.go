@@ -127,7 +127,7 @@ func overviewOf(cells ...situation) *pb.GetOverviewResponse {
 func TestTenantsThatWereLateMakeNoFloodAProblem(t *testing.T) {
 	s := sharingCell("a").late(problem.Note, problem.SlotsReason, "")
 	s.Census = &pb.TenantCensus{Active: 5, Groups: []*pb.TenantGroup{{
-		Reason: "slow_jobs", Tenants: 4, Examples: []*pb.ProblemSubject{{Tenant: "acme", Count: 1}},
+		Reason: "too_few_workers", Tenants: 4, Examples: []*pb.ProblemSubject{{Tenant: "acme", Count: 1}},
 	}}}
 
 	got := map[pb.ProblemKind]pb.Severity{}

@@ -4438,7 +4438,7 @@ type DelayAccount struct {
 	// For the cause own_limit, the limit if it is known: running_cap, concurrency_key, start_rate,
 	// limit, organization_limit, throttled, paused, or operation_paused for a pause of all tenants.
 	Limit string `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// The operation that is paused or slow, or that no worker offers.
+	// The operation that is paused or limited, or that no worker offers.
 	Operation string `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
 	// The labels that the cell requires, as key=value, if only workers without them offer the
 	// operation.
@@ -4447,31 +4447,30 @@ type DelayAccount struct {
 	Neighbour string `protobuf:"bytes,5,opt,name=neighbour,proto3" json:"neighbour,omitempty"`
 	// The other cell whose backlog held the workers, if any. Only operators see it.
 	NeighbourCell string `protobuf:"bytes,6,opt,name=neighbour_cell,json=neighbourCell,proto3" json:"neighbour_cell,omitempty"`
-	// The most specific name of the cause, such as running_cap or workers_lost. More may be added.
+	// The most specific name of the cause, such as running_cap or operation_paused. More may be added.
 	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The figures that support the cause, as sentences for people. They may change.
+	// Never set since 0.19.0.
 	Evidence []string `protobuf:"bytes,8,rep,name=evidence,proto3" json:"evidence,omitempty"`
-	// For the reason slow_operation, the slots to limit the operation to. It is 0 if there
-	// is no such advice. Only operators see it.
+	// Never set since 0.19.0.
 	AdvisedSlots int64 `protobuf:"varint,9,opt,name=advised_slots,json=advisedSlots,proto3" json:"advised_slots,omitempty"`
-	// Set if the neighbour's running jobs seem to hang. Only operators see it.
+	// Never set since 0.19.0.
 	NeighbourHangs bool `protobuf:"varint,10,opt,name=neighbour_hangs,json=neighbourHangs,proto3" json:"neighbour_hangs,omitempty"`
-	// For the reason faulty_worker, the worker's name. Only operators see it.
+	// Never set since 0.19.0.
 	Worker string `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
-	// Set if the jobs that hold the slots do not finish, so that more workers would fill up too.
+	// Never set since 0.19.0.
 	Hangs bool `protobuf:"varint,12,opt,name=hangs,proto3" json:"hangs,omitempty"`
 	// What the backlog's longest wait went to, the largest part first. Empty if that is unknown.
 	Parts []*DelayPart `protobuf:"bytes,13,rep,name=parts,proto3" json:"parts,omitempty"`
 	// The side that added most of the time beyond the SLO target, and the next one if that is not
 	// clear: tenant, platform, other_tenants, operator, provider, handler or unknown.
 	Responsible []string `protobuf:"bytes,14,rep,name=responsible,proto3" json:"responsible,omitempty"`
-	// Set if the cause no longer applies, although its backlog may remain.
+	// Never set since 0.19.0.
 	Ended bool `protobuf:"varint,15,opt,name=ended,proto3" json:"ended,omitempty"`
-	// Set if the backlog of a flooding or surging operation is mostly in the batch class.
+	// Never set since 0.19.0.
 	InBatch bool `protobuf:"varint,16,opt,name=in_batch,json=inBatch,proto3" json:"in_batch,omitempty"`
-	// Set if the jobs of a slow operation still succeed.
+	// Never set since 0.19.0.
 	Succeeds bool `protobuf:"varint,17,opt,name=succeeds,proto3" json:"succeeds,omitempty"`
-	// Set if jobs wait for a budget while most attempts of the operation fail.
+	// Never set since 0.19.0.
 	Failing bool `protobuf:"varint,18,opt,name=failing,proto3" json:"failing,omitempty"`
 	// Set if the pause is a hold, after a restore or for all tenants.
 	OnHold        bool `protobuf:"varint,19,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`

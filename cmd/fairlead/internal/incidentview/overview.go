@@ -61,7 +61,7 @@ func (p *page) addBacklogs(title string, backlogs []*pb.Party, withCell, withLoa
 	if withLoad {
 		header += "SLOTS,WAITING,"
 	}
-	header += "LATE,OLDEST,TARGET,RESPONSIBLE,THE WAIT WENT TO"
+	header += "LATE,OLDEST,TARGET,THE WAIT WENT TO"
 
 	p.parties(title, header, backlogs, func(t *pb.Party) []string {
 		row := []string{class(t.GetClass())}
@@ -73,13 +73,10 @@ func (p *page) addBacklogs(title string, backlogs []*pb.Party, withCell, withLoa
 		}
 		row = append(row, display.Number(t.GetOverdue()), waitNow(t), duration(t.GetPromised()))
 
-		if t.GetOverdue() == 0 || t.GetDelay() == nil {
-			return append(row, output.None, output.None)
+		if t.GetOverdue() == 0 {
+			return append(row, output.None)
 		}
-
-		// The API's short names leave space for the division.
-		sides := strings.ReplaceAll(strings.Join(t.GetDelay().GetResponsible(), " and "), "_", " ")
-		return append(row, display.Line(sides), cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
+		return append(row, cmp.Or(problem.DivisionText(t.GetDelay()), output.None))
 	})
 }
 

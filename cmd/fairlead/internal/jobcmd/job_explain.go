@@ -44,7 +44,7 @@ func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
 	desc.Line("Reason", output.Enum(e.GetReason(), "WAIT_REASON_"))
 	desc.Line("Because", e.GetMessage())
 	if delay := e.GetDelay(); delay != nil {
-		desc.Line("Cause", problem.Delay(delay).Text())
+		desc.Line("Backlog", problem.Delay(delay).Text())
 	}
 
 	desc.Line("Waited", output.Text(jobWaitText(e.GetWait())))

@@ -53,7 +53,7 @@ func laneLines(l *pb.LaneMeasures) (fields output.Fields) {
 
 	fields.Line("Now", attainment(o, o.GetNow()))
 	if o.GetNow().GetLate() > 0 {
-		fields.Line("Cause", problem.DelayOfLane(o).Text())
+		fields.Line("Reason", problem.DelayOfLane(o).Text())
 	}
 
 	fields.Line("This period", attainment(o, o.GetPeriod()))
@@ -129,7 +129,7 @@ func Objectives() output.View[*pb.ObjectiveStatus] {
 		f.Column("PERIOD", complianceText(o.GetPeriod()))
 		f.Column("LATE", o.GetNow().GetLate())
 		f.Column("LONGEST WAIT", output.ProtoDuration(o.GetLongestWait()))
-		f.Column("CAUSE", cmp.Or(cause(o, o.GetNow()), cause(o, o.GetPeriod()), output.None))
+		f.Column("REASON", cmp.Or(cause(o, o.GetNow()), cause(o, o.GetPeriod()), output.None))
 		f.Column("PROBLEM", problem.Title(o.GetProblem()))
 		f.Column("[CELL]", o.GetCell())
 		f.Column("[WAITING]", o.GetReady())
@@ -241,7 +241,7 @@ func attainment(o *pb.ObjectiveStatus, a *pb.Attainment) string {
 	text := fmt.Sprintf("%s: %d on time, %d late", complianceText(a), a.GetOnTime(), a.GetLate())
 	switch {
 	case a.GetLate() > 0:
-		return text + "; cause: " + cause(o, a) + "; condition: " + a.GetCondition()
+		return text + "; reason: " + cause(o, a) + "; condition: " + a.GetCondition()
 	case a.GetOnTime() > 0:
 		return text
 	default:
@@ -259,12 +259,10 @@ func AddDiagnosis(desc *output.Fields, m *pb.GetTenantMeasuresResponse) {
 
 		delay := problem.DelayOfLane(o)
 		desc.Line("SLO, "+output.Enum(l.GetClass(), "CLASS_"), attainment(o, o.GetNow()))
-		desc.Line("Cause", delay.Text())
+		desc.Line("Reason", delay.Text())
 		if len(delay.Parts) > 0 {
 			desc.Line("Wait", delay.Parts.Text())
 		}
-		desc.Line("Responsible", delay.ResponsibleText())
-		desc.Line("Mitigation", delay.Mitigation(cmp.Or(o.GetCell(), "its cell")))
 	}
 }
 

@@ -21,20 +21,19 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-const explainHelp = `Say why jobs are waiting: the cause, who is responsible, the evidence and the
-next step. Without an argument, the command explains the worst delays of the whole system and lists
-its other problems. It changes nothing, and works while the control plane is down.
+const explainHelp = `Show what jobs are waiting for: the conditions of fairlead status that concern
+them, what their longest wait went to, and the next command. Without an argument, the command
+covers the worst delays of the whole system. It changes nothing, and works while the control plane
+is down.
 
-A table follows with the tenants, operations and workers that have changed most, even if no cause is
-known. Each figure covers about the last 15 seconds, and its usual value is in parentheses. For a
-tenant or an operation, the table has only its row.
+A table follows with the tenants, operations and workers that have changed most. Each figure covers
+about the last 15 seconds, and its usual value is in parentheses. For a tenant or an operation, the
+table has only its row.
 
 NAME is a job id, a tenant, a budget or an operation, which are tried in that order. Put the KIND
 before a name that is ambiguous: job, tenant, budget or operation.
 
-A tenant is named as the cause only if it holds its share of the slots and its own demand or run
-time has risen. If an operation is slow for most tenants, the operation is named instead. With a
-tenant's API key, the command covers that tenant and names no other.
+With a tenant's API key, the command covers that tenant and names no other.
 
 With -o name, it prints the first reason, or "none".`
 
@@ -190,7 +189,7 @@ type explanation struct {
 	// Summary says that nothing is delayed, or gives the state of the subject.
 	Summary  string    `json:"summary,omitempty"`
 	Findings []finding `json:"findings"`
-	// Problems lists the problems of the system or the tenant, other than late jobs.
+	// Problems lists the conditions that concern the subject. Programs get none for late jobs.
 	Problems []problemLine `json:"problems,omitempty"`
 	// Workers names the workers that have lately joined, left or fallen silent, if any have.
 	Workers string `json:"workers,omitempty"`
@@ -204,7 +203,7 @@ type explanation struct {
 	unknown      bool // nothing shows that the subject exists
 }
 
-// finding is one cause of a wait.
+// finding describes some waiting jobs.
 type finding struct {
 	Reason      string `json:"reason"`
 	Cause       string `json:"cause"`
@@ -215,9 +214,8 @@ type finding struct {
 	Evidence []string `json:"evidence"`
 	Next     string   `json:"next"`
 	Command  string   `json:"command,omitempty"`
-	// Then is a command that follows the first.
-	Then string `json:"then,omitempty"`
 
+	present   string // the reason for which the jobs wait now, unless that is a shortage of slots
 	budget    string // that its example waits for
 	operation string // that it names, or of its example
 }
@@ -228,10 +226,12 @@ type problemLine struct {
 	Command string `json:"command,omitempty"`
 
 	kind pb.ProblemKind
+	name string
+	note bool
 }
 
 // The limits that keep the output on one screen. The rest is counted.
-const findingsMax, problemsMax = 3, 3
+const findingsMax, problemsMax = 3, 4
 
 func (e *explanation) add(f finding) {
 	if len(e.Findings) < findingsMax {
@@ -249,9 +249,15 @@ func (e *explanation) addProblem(p *pb.Problem) {
 	if p.GetKind() == problem.NoData && p.GetDetail() != "" {
 		summary += " The reason is that " + p.GetDetail() + "."
 	}
+	if p.GetKind() == problem.LateJobs || p.GetKind() == problem.OperationHangs {
+		summary = strings.TrimSpace(summary + " " + p.GetDetail())
+	}
 
 	if len(e.Problems) < problemsMax {
-		e.Problems = append(e.Problems, problemLine{summary, p.GetAdvice(), p.GetCommand(), p.GetKind()})
+		e.Problems = append(e.Problems, problemLine{
+			Summary: summary, Advice: p.GetAdvice(), Command: p.GetCommand(),
+			kind: p.GetKind(), name: p.GetName(), note: p.GetSeverity() == problem.Note,
+		})
 	} else {
 		e.Omitted++
 	}
@@ -261,22 +267,27 @@ func (e *explanation) print(s *cli.Session) error {
 	// As on the other screens, the facts come first, because they may explain the delays.
 	var facts output.Fields
 	for _, p := range e.Problems {
-		facts.Line("Problem", wrapped(s, p.Summary, p.Advice)+commandLine(s, p.Command))
+		label := "Problem"
+		if p.note {
+			label = "Note"
+		}
+		facts.Line(label, wrapped(s, p.Summary, p.Advice)+commandLine(s, p.Command))
 	}
 
 	blocks, name := []output.Block{output.Text(display.Line(e.Summary)), facts}, "none"
 	for i, f := range e.Findings {
 		var desc output.Fields
 		desc.Line("Jobs", f.Jobs)
-		desc.Line("Cause", f.Cause+" ("+f.Reason+")")
+		if f.present != "" {
+			desc.Line("Reason", f.present)
+		}
 		if f.Wait != "" {
 			desc.Line("Wait", f.Wait)
 		}
-		desc.Line("Responsible", f.Responsible)
 		if len(f.Evidence) > 0 && (i == 0 || s.Out.Wide()) {
-			desc.Line("Evidence", wrapped(s, f.Evidence...))
+			desc.Line("Details", wrapped(s, f.Evidence...))
 		}
-		desc.Line("Next", wrapped(s, f.Next)+commandLine(s, f.Command)+commandLine(s, f.Then))
+		desc.Line("Next", wrapped(s, f.Next)+commandLine(s, f.Command))
 
 		blocks, name = append(blocks, desc), e.Findings[0].Reason
 	}
@@ -302,7 +313,7 @@ func (e *explanation) print(s *cli.Session) error {
 
 // wrapped returns paragraphs as the value of a field. On a terminal, it breaks long lines.
 func wrapped(s *cli.Session, paragraphs ...string) output.Text {
-	const keyWidth = len("Responsible:  ")
+	const keyWidth = len("Not shown:  ")
 
 	var lines []string
 	for _, text := range paragraphs {

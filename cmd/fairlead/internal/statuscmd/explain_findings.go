@@ -30,19 +30,25 @@ const (
 func findingOf(a cause.Account, tenant, in, job string) finding {
 	f := finding{
 		Reason: a.Cause.String(), Cause: a.Text(), Responsible: a.ResponsibleText(),
-		Wait: a.Parts.Text(), operation: string(a.Operation),
-		Evidence: []string{}, Next: a.Mitigation(cmp.Or(in, "the tenant's cell")),
+		Wait: a.Parts.Text(), operation: string(a.Operation), Evidence: []string{},
+	}
+	f.advise(a, tenant, in, job)
+	return f
+}
+
+// advise sets what the jobs wait for now, and what to do about it.
+func (f *finding) advise(a cause.Account, tenant, in, job string) {
+	f.present = a.Text() + " (" + a.Cause.String() + ")"
+	if row := a.Cause.Row(); row.Slots && row.Code == 0 {
+		f.present = "" // it only says on whose side the wait lies
 	}
 
-	// Only an operator learns the cell. A tenant can only run commands about its jobs.
-	commands := slices.DeleteFunc(a.Commands(tenant, in, job), func(command string) bool {
-		noun := strings.Fields(command)[1]
-		return in == "" &&
-			((noun != "job" && noun != "explain") || a.Cause.Slow() || a.Cause == cause.Unexplained)
-	})
-	commands = append(commands, "", "")
-	f.Command, f.Then = commands[0], commands[1]
-	return f
+	// Only an operator learns the cell. A tenant can only run commands about its own jobs.
+	f.Next, f.Command = a.Mitigation(cmp.Or(in, "the tenant's cell")), a.Command(tenant, in, job)
+	ownJobs := strings.HasPrefix(f.Command, "fairlead job ") && !strings.Contains(f.Command, "--all-tenants")
+	if in == "" && !ownJobs && !strings.HasPrefix(f.Command, "fairlead explain ") {
+		f.Command = ""
+	}
 }
 
 // lateJobs describes the late jobs of one or more tenants, of which it names the first.
@@ -69,13 +75,10 @@ func lateJobsOf(parties []*pb.Party) (late lateJobs) {
 	return late
 }
 
-// lateFinding returns the finding for an account. Unless the jobs wait for slots, one of them adds
-// the figures of the limit, the budget or the pause.
-func (e *explainer) lateFinding(
-	ctx context.Context, late lateJobs, a cause.Account, m *pb.DelayAccount,
-) finding {
+// lateFinding returns the finding for an account. One of the jobs shows what they wait for now,
+// because a backlog outlasts a pause or a limit.
+func (e *explainer) lateFinding(ctx context.Context, late lateJobs, a cause.Account) finding {
 	f := findingOf(a, late.tenant, late.cell, "")
-	f.Evidence = append(f.Evidence, m.GetEvidence()...)
 	f.Jobs = fmt.Sprintf("%s of %s missed the %s target of %s; ", display.Plural(late.count, "job"),
 		display.Tenants(late.tenant, late.tenants), cli.ClassText(late.class),
 		output.ProtoDuration(late.target))
@@ -83,28 +86,31 @@ func (e *explainer) lateFinding(
 		f.Jobs += "none is overdue now"
 		// The cause may remain: a backlog also ends when its jobs expire or stop arriving.
 		f.Next = "If the delay returns, run this command again."
-		f.Command, f.Then = "", ""
+		f.Command, f.present = "", ""
 		return f
 	}
 	f.Jobs += "the oldest has waited " + output.ProtoDuration(late.oldest)
 
-	if a.Cause.Row().Slots || a.Cause.Category() == cause.Fault {
+	ready, _ := e.jobs(ctx, late.tenant, &pb.JobFilter{
+		States: []pb.JobState{readyState}, Class: late.class, Operation: string(a.Operation),
+	})
+	if len(ready) == 0 {
 		return f
 	}
-	filter := &pb.JobFilter{
-		States: []pb.JobState{readyState}, Class: late.class, Operation: string(a.Operation),
-	}
-	if ready, _ := e.jobs(ctx, late.tenant, filter); len(ready) > 0 {
-		if why := e.why(ctx, ready[len(ready)/2]); why.GetState() == readyState {
-			f.operation = cmp.Or(f.operation, ready[len(ready)/2].GetJob().GetOperation())
-			f.addJob(why, "For example, "+why.GetJobId()+": ")
-		}
+
+	example := ready[len(ready)/2]
+	if why := e.why(ctx, example); why.GetState() == readyState {
+		operation := example.GetJob().GetOperation()
+		f.advise(jobAccount(cell.Operation(operation), problem.Reason(why), a), late.tenant, late.cell,
+			why.GetJobId())
+		f.operation = cmp.Or(f.operation, operation)
+		f.addJob(why, "For example, "+why.GetJobId()+": ")
 	}
 	return f
 }
 
-// jobFinding returns the finding for what a job waits for. If its tenant's jobs are late, their
-// account says more than the job's turn in the queue.
+// jobFinding returns the finding for what a job waits for. If its tenant's jobs are late, it has
+// the division of their wait.
 func (e *explainer) jobFinding(
 	ctx context.Context, j *pb.TenantJob, why *pb.ExplainJobResponse,
 ) finding {
@@ -121,40 +127,36 @@ func (e *explainer) jobFinding(
 				in = o.GetCell()
 			}
 			forSlot := reason.Row().Slots && reason != cause.Sidelined
-			spentByFailures := reason == cause.Budget && o.GetDelay().GetFailing()
-			if delay == nil && (forSlot || spentByFailures) && o.GetOverdue() > 0 {
+			if delay == nil && forSlot && o.GetOverdue() > 0 {
 				delay = o.GetDelay()
 			}
 		}
 	}
 
-	a := jobAccount(cell.Operation(j.GetJob().GetOperation()), reason, delay)
+	a := jobAccount(cell.Operation(j.GetJob().GetOperation()), reason, problem.Delay(delay))
 	subject := why.GetJobId()
 	if reason == cause.Sequence && len(why.GetHolders()) > 0 {
 		subject = why.GetHolders()[0]
 	}
 	f := findingOf(a, tenant, in, subject)
 	f.operation = cmp.Or(f.operation, j.GetJob().GetOperation())
-	if delay == nil && reason == cause.Paused {
+	if !problem.Delay(delay).Cause.Covers(reason) && reason == cause.Paused {
 		f.Command = "" // the job's message has the command for this kind of pause
 	}
-
-	f.Evidence = append(f.Evidence, delay.GetEvidence()...)
 	f.addJob(why, "")
 	return f
 }
 
-// jobAccount returns the account of a job's lane, or the job's own reason if delay is nil.
-func jobAccount(op cell.Operation, reason cause.Reason, delay *pb.DelayAccount) cause.Account {
-	if delay == nil {
-		return cause.Account{Cause: reason, Operation: op}
+// jobAccount returns the account of a job's lane if it covers the job, or else the job's own reason.
+func jobAccount(op cell.Operation, reason cause.Reason, lane cause.Account) cause.Account {
+	if !lane.Cause.Covers(reason) {
+		return cause.Account{Cause: reason, Operation: op, Parts: lane.Parts}
 	}
 
-	a := problem.Delay(delay)
-	if a.Cause == cause.NoWorker && reason == cause.NoWorker {
-		a.Operation = op // the lane names only one of its operations without a worker
+	if reason == cause.NoWorker {
+		lane.Operation = op // the lane names only one of its operations without a worker
 	}
-	return a
+	return lane
 }
 
 // addJob adds the cell's explanation of a job to the evidence, after an introduction.
@@ -163,9 +165,11 @@ func (f *finding) addJob(why *pb.ExplainJobResponse, introduction string) {
 	f.Evidence = append(f.Evidence, strings.ToUpper(text[:1])+text[1:])
 
 	f.budget = why.GetBudget()
-	r := cause.Named(f.Reason)
-	if f.budget != "" && f.Command != "" && (r == cause.Budget || r.Category() == cause.Drained) {
+	switch reason := problem.Reason(why); {
+	case reason == cause.Budget && f.budget != "" && f.Command != "":
 		f.Command = display.Command("budget get", f.budget)
+	case reason == cause.Paused && !cause.Named(f.Reason).Covers(reason):
+		f.Command = "" // the job's message has the command for this kind of pause
 	}
 }
 
@@ -227,7 +231,7 @@ func (e *explainer) jobs(
 	return jobs, nil
 }
 
-// jobGroup is one tenant's jobs that probably wait for the same thing.
+// jobGroup is one tenant's jobs of one operation, class and state.
 type jobGroup struct {
 	example *pb.TenantJob // the oldest
 	newest  *pb.TenantJob

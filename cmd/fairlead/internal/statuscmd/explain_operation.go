@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // operation counts an operation's jobs, and explains the waits of the tenants that have the most.
@@ -60,7 +61,9 @@ func operationSummary(name string, waiting, leased int64) string {
 // addOverviewOf adds the problems and the changes that concern an operation. o may be nil.
 func (e *explainer) addOverviewOf(operation string, o *pb.GetOverviewResponse) {
 	problems := slices.DeleteFunc(e.problemsOf(o).GetProblems(), func(p *pb.Problem) bool {
-		return p.GetName() != operation
+		isOperation := func(s *pb.ProblemSubject) bool { return s.GetOperation() == operation }
+		late := p.GetKind() == problem.LateJobs && slices.ContainsFunc(p.GetSubjects(), isOperation)
+		return p.GetName() != operation && !late
 	})
 	e.addProblems(&pb.Health{Problems: problems})
 

@@ -29,7 +29,7 @@ func (e *explainer) addRejections(m *pb.GetTenantMeasuresResponse) {
 	}
 
 	e.addProblem(&pb.Problem{
-		Kind: problem.Rejections,
+		Kind: problem.Rejections, Severity: problem.Warning,
 		Summary: fmt.Sprintf("%s of %s %s rejected in the last 5 minutes (%s).",
 			display.Count(count, "submission", "submissions"), m.GetTenant(),
 			problem.Verb(count, "was", "were"), strings.Join(slices.Sorted(maps.Keys(reasons)), ", ")),

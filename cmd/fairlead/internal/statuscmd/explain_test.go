@@ -43,20 +43,6 @@ func TestAnOutageHasTheFiguresOfTheStatus(t *testing.T) {
 	}
 }
 
-func TestRetriesOfAFailingOperationAreNotNobodysFault(t *testing.T) {
-	var x explainer
-	x.add(finding{Reason: "backoff", Responsible: "nobody", operation: "mail"})
-	x.add(finding{Reason: "backoff", Responsible: "nobody", operation: "pdf"})
-	x.addProblems(&pb.Health{Problems: []*pb.Problem{
-		{Kind: problem.FailingJobs, Name: "mail", Summary: "mail is failing."},
-	}})
-
-	mail, pdf := x.Findings[0], x.Findings[1]
-	if mail.Responsible == "nobody" || len(mail.Evidence) != 1 || pdf.Responsible != "nobody" {
-		t.Errorf("got %+v", x.Findings)
-	}
-}
-
 func TestWaitingJobsAreNotSaidToBeOnTime(t *testing.T) {
 	for waiting, want := range map[int64]string{0: "No job is late", 44: "44 jobs are waiting"} {
 		o := &pb.GetOverviewResponse{Cells: []*pb.CellOverview{{Waiting: waiting}, {}}}
@@ -79,30 +65,15 @@ func TestAProblemAndAFindingKeepTheirOwnCommands(t *testing.T) {
 	}
 }
 
-func TestOverdueJobsNeedAction(t *testing.T) {
-	const target = 5 * time.Second
-	a := cause.Account{Cause: cause.TooFewWorkers}
-
-	for oldest, overdue := range map[time.Duration]bool{
-		0: false, target - 1: false, target: true, time.Minute: true,
-	} {
-		late := lateJobs{count: 270, oldest: durationpb.New(oldest), target: durationpb.New(target)}
-		f := new(explainer).lateFinding(t.Context(), late, a, nil)
-		if strings.HasPrefix(f.Next, "If the delay returns") == overdue {
-			t.Errorf("after %v, the advice is: %s", oldest, f.Next)
-		}
-	}
-}
-
 func TestAJobWithoutAWorkerNamesItsOwnOperation(t *testing.T) {
-	lane := &pb.DelayAccount{Reason: "no_worker", Operation: "pdf"}
+	lane := cause.Account{Cause: cause.NoWorker, Operation: "pdf"}
 	if got := jobAccount("mail", cause.NoWorker, lane).Text(); got != "no worker offered mail" {
 		t.Error(got)
 	}
 }
 
 func TestAJobThatAwaitsItsTurnDoesNotVouchForTheWorkers(t *testing.T) {
-	got := jobAccount("mail", cause.Named("class_slots"), nil).Mitigation("cell-a")
+	got := jobAccount("mail", cause.Named("class_slots"), cause.Account{}).Mitigation("cell-a")
 	if !strings.Contains(got, "provided that workers are running") {
 		t.Error(got)
 	}
@@ -127,23 +98,6 @@ func TestACountOfEarlierLateJobsHasItsPeriod(t *testing.T) {
 	}
 }
 
-func TestAFindingReadsFieldsAndNotSentences(t *testing.T) {
-	a := cause.Account{
-		Cause: cause.Fault, Facts: cause.Facts{Ended: true},
-		Parts: cause.Parts{{Cause: cause.OwnVolume, Seconds: 62}, {Cause: cause.Fault, Seconds: 40}},
-		Sides: []cause.Party{cause.Tenant, cause.Platform},
-	}
-	m := problem.DelayTo(a, true)
-	m.Evidence = nil
-
-	late := lateJobs{oldest: durationpb.New(time.Minute), target: durationpb.New(time.Second)}
-	f := new(explainer).lateFinding(t.Context(), late, problem.Delay(m), m)
-	if f.Wait != "own jobs 62 s, silent workers 40 s" || f.Next != a.Mitigation("") ||
-		f.Responsible != "the tenant and the platform" {
-		t.Errorf("got %+v", f)
-	}
-}
-
 func TestAFindingNeedsActionWhileAnyOfItsTenantsIsOverdue(t *testing.T) {
 	party := func(tenant string, wait time.Duration) *pb.Party {
 		return &pb.Party{
@@ -153,13 +107,29 @@ func TestAFindingNeedsActionWhileAnyOfItsTenantsIsOverdue(t *testing.T) {
 	}
 	parties := []*pb.Party{party("recovered", 0), party("waiting", time.Minute)}
 
-	var x explainer
-	for _, f := range []finding{
-		x.partyFinding(t.Context(), parties...),
-		x.incidentFinding(t.Context(), &pb.Incident{Parties: parties, Delay: parties[0].Delay}),
+	if got := lateJobsOf(parties).oldest.AsDuration(); got != time.Minute {
+		t.Errorf("the oldest job has waited %v", got)
+	}
+}
+
+// A backlog outlasts a pause, and a tenant at its cap may be late through no fault of its own.
+func TestTheAdviceFollowsWhatAJobWaitsForNow(t *testing.T) {
+	for _, c := range []struct{ lane, job, want cause.Reason }{
+		{cause.Paused, cause.Turn, cause.Turn},
+		{cause.Unexplained, cause.RunningCap, cause.RunningCap},
+		{cause.OperationPaused, cause.Paused, cause.OperationPaused},
+		{cause.TooFewWorkers, cause.Turn, cause.TooFewWorkers},
 	} {
-		if !strings.Contains(f.Jobs, "the oldest has waited 1m") {
-			t.Errorf("got %q, and the advice %q", f.Jobs, f.Next)
+		if got := jobAccount("mail", c.job, cause.Of(c.lane)).Cause; got != c.want {
+			t.Errorf("%v after %v: got %v, want %v", c.job, c.lane, got, c.want)
 		}
+	}
+}
+
+func TestAnOlderCellsGuessIsNotShown(t *testing.T) {
+	part := &pb.DelayPart{Reason: "slow_jobs", Duration: durationpb.New(25 * time.Second)}
+	a := problem.Delay(&pb.DelayAccount{Reason: "slow_jobs", Parts: []*pb.DelayPart{part}})
+	if f := findingOf(a, "acme", "cell-a", ""); f.Wait != "busy slots 25 s" || f.present != "" {
+		t.Errorf("got %+v", f)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func (e *explainer) noteWorkersKey(ctx context.Context) {
 	lacksWorkers := func(f finding) bool {
 		return slices.Contains([]cause.Reason{
-			cause.NoWorker, cause.UnknownOperation, cause.WorkersLost, cause.Fault,
+			cause.NoWorker, cause.UnknownOperation, cause.TooFewWorkers, cause.Fault,
 		}, cause.Named(f.Reason))
 	}
 	if e.s.Target.Tenant != "" || !slices.ContainsFunc(e.Findings, lacksWorkers) {
@@ -35,7 +35,7 @@ func (e *explainer) noteWorkersKey(ctx context.Context) {
 	for i := range e.Findings {
 		if f := &e.Findings[i]; lacksWorkers(*f) {
 			f.Evidence = slices.Insert(f.Evidence, 0, key.GetSummary())
-			f.Next, f.Command, f.Then = key.GetDetail(), key.GetCommand(), ""
+			f.Next, f.Command = key.GetDetail(), key.GetCommand()
 		}
 	}
 	for i := range e.Problems {

@@ -31,7 +31,7 @@ func tenantExplainCommand(a *cli.App) *cobra.Command {
 		Use: "explain TENANT", Short: "Explain a tenant's share and why its jobs are waiting",
 		Long: `Show a tenant's settings, the average number of slots that it held during a short
 sample, how far it is ahead of or behind its reservation, and what the next job in each class is
-waiting for. If jobs are late, it shows the cause, who is responsible and the mitigation.
+waiting for. If jobs are late, it shows what their longest wait went to.
 
 Machine-readable formats return one sample without waiting. To compute a rate, compare two
 samples.

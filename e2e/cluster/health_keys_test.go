@@ -72,8 +72,12 @@ func (c keyCluster) submit(secret string, n int) (last error) {
 
 // work starts a worker with eight slots, and returns a channel that is closed when it has exited.
 func (c keyCluster) work(secret string, run time.Duration) <-chan struct{} {
+	return c.workOn("op", secret, run)
+}
+
+func (c keyCluster) workOn(operation, secret string, run time.Duration) <-chan struct{} {
 	handlers := worker.NewRegistry()
-	c.must(handlers.Add("op", func(_ context.Context, task *worker.Task) (client.Payload, error) {
+	c.must(handlers.Add(operation, func(_ context.Context, task *worker.Task) (client.Payload, error) {
 		return task.Payload, client.Pause(c.t.Context(), run)
 	}))
 	w, err := worker.New(worker.Config{
@@ -189,6 +193,31 @@ func testRevokedWorkersKeyIsNamed(t *testing.T) {
 
 	c.work(c.createKey("--scope work"), time.Millisecond)
 	c.await(`\A✓ `, "status")
+}
+
+func TestARevokedKeyIsNamedBesideOtherWorkers(t *testing.T) {
+	simulated.Run(t, testARevokedKeyIsNamedBesideOtherWorkers)
+}
+
+func testARevokedKeyIsNamedBesideOtherWorkers(t *testing.T) {
+	c := startKeyCluster(t, nil)
+	secret, acme := c.createKey("--scope work --description reports"), string(c.ClientConfig("acme").Token)
+	c.work(c.createKey("--scope work --description mail"), time.Millisecond)
+	exited := c.workOn("report", secret, time.Millisecond)
+	c.CLI(nil, "job", "submit", "report", "--token", acme, "--wait")
+
+	c.CLI(nil, "key", "revoke", secret)
+	<-exited
+	c.CLI(nil, "job", "submit", "report", "--token", acme)
+	harness.Pause(t, 5*time.Minute)
+
+	out := c.await("API key reports was revoked", "status", "explain", "explain acme", "problem list")
+	if strings.Contains(out, "misspell") {
+		t.Errorf("the advice is to look for a misspelling:\n%s", out)
+	}
+
+	c.workOn("report", c.createKey("--scope work"), time.Millisecond)
+	c.await(`\A✓ [^•]*\z`, "status")
 }
 
 func TestExpiriesAreProblems(t *testing.T) { simulated.Run(t, testExpiriesAreProblems) }

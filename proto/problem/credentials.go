@@ -2,6 +2,9 @@ package problem
 
 import (
 	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -35,7 +38,23 @@ func credentialText(p *pb.Problem, s *pb.ProblemSubject) (summary, command strin
 	return summary, display.Command("key list")
 }
 
-// WorkersKey returns the problem of a rejected API key that has left no workers, or nil. New
+// SettleWorkersKeys decides about the rejected API keys of workers that others may have replaced. Such
+// a key stays a problem only while jobs have no worker. The arguments are not modified.
+func SettleWorkersKeys(all []*pb.Problem) (settled []*pb.Problem) {
+	unserved := slices.ContainsFunc(all, func(p *pb.Problem) bool { return p.Kind == NoWorker })
+	for _, p := range all {
+		if !Subject(p).StopsWorkers || p.Severity == Critical {
+			settled = append(settled, p)
+		} else if unserved || p.Severity != Note {
+			p = proto.CloneOf(p)
+			p.Severity, p.Subjects[0].StopsWorkers = Warning, unserved
+			settled = append(settled, p)
+		}
+	}
+	return settled
+}
+
+// WorkersKey returns the problem of a rejected API key that has stopped workers, or nil. New
 // workers would be rejected too, so its advice replaces that to start some.
 func WorkersKey(h *pb.Health) *pb.Problem {
 	for _, p := range h.GetProblems() {

@@ -245,12 +245,15 @@ func SummarizeTenant(problems []*pb.Problem) *pb.Health {
 func Describe(parts ...*pb.Health) []*pb.Problem { return summarize(math.MaxInt, parts...).Problems }
 
 func summarize(linesMax int, parts ...*pb.Health) *pb.Health {
-	var s Set
+	var all []*pb.Problem
 	omitted := int64(0)
 	for _, part := range parts {
-		s.Add(part.GetProblems()...)
+		all = append(all, part.GetProblems()...)
 		omitted = max(omitted, part.GetOmitted()) // cells may have omitted the same problems
 	}
+
+	var s Set
+	s.Add(SettleWorkersKeys(all)...)
 	h := s.worst(linesMax)
 	h.Omitted += omitted
 	for _, p := range h.Problems {

@@ -57,7 +57,8 @@ func keyProblem(kind pb.ProblemKind, k state.Key, since cell.Instant) *pb.Proble
 }
 
 // rejectedKey returns the problem of a platform key's rejections, or nil. It is critical unless
-// another platform key does the same work.
+// another platform key may do the same work. Only the cells know whether it does, so a workers' key
+// remains as a note; see [problem.SettleWorkersKeys].
 func (w *Watch) rejectedKey(now cell.Instant, v state.View, k state.Key) *pb.Problem {
 	r := w.rejected[k.ID]
 	if r == nil || revokedObserver(k, r) {
@@ -70,15 +71,20 @@ func (w *Watch) rejectedKey(now cell.Instant, v state.View, k state.Key) *pb.Pro
 	// Workers give up after a minute, or at once on a start, but their jobs keep waiting.
 	workersRejected := within(recent, r.work, now) || (repeated && within(remembered, r.work, now))
 	noWorkers := workersRejected && !w.workersReplaced(now, v, k, r.work)
-	if !ongoing && !noWorkers {
+	if !ongoing && !workersRejected {
 		return nil
 	}
 
 	p := keyProblem(problem.RejectedKeys, k, r.first)
 	p.Count, p.Subjects[0].Count = r.calls, r.calls
-	p.Subjects[0].StopsWorkers = noWorkers
-	if noWorkers || (within(recent, r.submit, now) && !w.platformSubmits(now, v, r.first)) {
+	p.Subjects[0].StopsWorkers = workersRejected
+	switch {
+	case noWorkers:
 		p.Severity = problem.Critical
+	case !ongoing:
+		p.Severity = problem.Note
+	case within(recent, r.submit, now) && !w.platformSubmits(now, v, r.first):
+		p.Severity, p.Subjects[0].StopsWorkers = problem.Critical, false
 	}
 
 	describeRejections(p, k, r)

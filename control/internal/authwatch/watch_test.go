@@ -291,3 +291,17 @@ func TestOnlyRunningAgentsHaveExpiredCertificates(t *testing.T) {
 		t.Errorf("the problems are %v", found)
 	}
 }
+
+func TestWorkersOfOtherOperationsDoNotHideARevokedKey(t *testing.T) {
+	s := newScene(t)
+	s.revokes("pool", work, 99)
+	s.pass(2 * recent)
+	s.works("pool2")
+	s.want("")
+
+	unserved := problem.Of(problem.NoWorker, problem.Warning, &pb.ProblemSubject{Operation: "report"})
+	found := append(s.Problems(s.now, s.state.View()), unserved)
+	if h := problem.Summarize(&pb.Health{Problems: found}); problem.WorkersKey(h) == nil {
+		t.Errorf("while jobs have no worker, the summary is %v", h)
+	}
+}

@@ -43,7 +43,7 @@ func addConditions(
 		if isNote(o, p) {
 			p.Severity = problem.Note
 		}
-		advise(p)
+		c.advise(p)
 	}
 
 	var late, slow []*pb.Problem
@@ -85,8 +85,10 @@ func addConditions(
 }
 
 // advise says what a condition's command leaves out. No command of ours can start a server.
-func advise(p *pb.Problem) {
+func (c *conditions) advise(p *pb.Problem) {
 	switch {
+	case p.Kind == problem.NoWorker && problem.WorkersKey(c.overview.Health) != nil:
+		p.Advice = "If its workers used the rejected API key, restart them with a new one."
 	case p.Kind == problem.NoWorker:
 		p.Advice = "If no worker has ever run this operation, check its name for a misspelling."
 	case p.Kind == problem.ControlDown:

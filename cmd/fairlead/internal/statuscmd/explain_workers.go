@@ -17,7 +17,7 @@ import (
 func (e *explainer) noteWorkersKey(ctx context.Context) {
 	lacksWorkers := func(f finding) bool {
 		return slices.Contains([]cause.Reason{
-			cause.NoWorker, cause.UnknownOperation, cause.TooFewWorkers, cause.Fault,
+			cause.NoWorker, cause.UnknownOperation, cause.Fault,
 		}, cause.Named(f.Reason))
 	}
 	if e.s.Target.Tenant != "" || !slices.ContainsFunc(e.Findings, lacksWorkers) {

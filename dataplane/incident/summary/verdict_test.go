@@ -120,3 +120,12 @@ func TestAGreenVerdictAdmitsLateJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHeadlineIsTheFirstProblemAndNotItsEffect(t *testing.T) {
+	o := overviewOf(sharingCell("a").problem(problem.FailingJobs, problem.Warning, "mail").
+		failures("mail", 92, 100, 1).late(problem.Warning, "budget", "mail").incident("budget_drained"))
+
+	if v := o.Verdict; !strings.Contains(v.Headline, "92 of 100 attempts") || v.State != Late {
+		t.Errorf("got %v", v)
+	}
+}

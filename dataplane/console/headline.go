@@ -148,8 +148,10 @@ func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse, largestBackl
 func breachStat(o *pb.GetOverviewResponse) stat {
 	var breached int64
 	var lanes []*pb.Party
+	for _, c := range o.GetCells() {
+		breached += c.GetHarmed()
+	}
 	for _, x := range o.GetIncidents() {
-		breached += x.GetTenantsHarmed()
 		lanes = append(lanes, affectedIn(x)...)
 	}
 

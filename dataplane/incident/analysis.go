@@ -235,6 +235,7 @@ func (a *analysis) witness() remedy.Witness {
 		}
 	}
 
-	w.All = a.forecast && listed == a.seen.GetTenantsHarmed()
+	// The incident also counts the tenants that have caught up, and its cell those of both classes.
+	w.All = a.forecast && listed >= min(a.seen.GetTenantsHarmed(), a.Current.GetHarmed())
 	return w
 }

@@ -119,7 +119,7 @@ func (h Situation) addParties(
 		resp.Incidents = append(resp.Incidents, m)
 		if !inc.Over {
 			resp.Cell.State = pb.VerdictState_VERDICT_STATE_LATE
-			resp.Cell.Harmed += m.GetTenantsHarmed()
+			resp.Cell.Harmed += inc.LanesNow
 			ongoing = append(ongoing, m.GetParties()...)
 		}
 	}

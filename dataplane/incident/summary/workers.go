@@ -68,9 +68,9 @@ func summarizeWorkers(now time.Time, cells []*pb.GetSituationResponse) *pb.Worke
 // worker had jobs can tell that it fell silent. To the others, it has left. A worker that still
 // serves some cell has not.
 func mergeEvents(cells []*pb.GetSituationResponse) []*pb.WorkerEvent {
-	bySession := map[string]*pb.WorkerEvent{}
+	bySession, visits := map[string]*pb.WorkerEvent{}, visitsOf(cells)
 	for _, c := range cells {
-		for _, e := range c.GetWorkerEvents() {
+		for e := range visits.current(c.GetWorkerEvents()) {
 			serves := func(c *pb.GetSituationResponse) bool { return c.SharedSlots[e.Session] > 0 }
 			if health.Change(e.Change) == health.Left && slices.ContainsFunc(cells, serves) {
 				continue

@@ -98,3 +98,23 @@ func TestAScaleDownLeadsOnlyIfItsKindIsAwaited(t *testing.T) {
 		}
 	}
 }
+
+// The Go SDK numbers its session each time that the worker is assigned to other cells.
+func TestAWorkerThatChangesCellsNeitherLeavesNorJoins(t *testing.T) {
+	const id = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	back := sharingCell("a").event(id, "left", 200).event(id+"-3", "joined", 20)
+	spare := sharingCell("spare").event(id+"-2", "left", 21, 199)
+	if got := overviewOf(back, spare).Workers.Summary; !strings.HasSuffix(got, "in use.") {
+		t.Errorf("after a move and back: %s", got)
+	}
+
+	stopped := sharingCell("a").event(id, "left", 200).event(id+"-2", "left", 20, 199)
+	if got := overviewOf(stopped).Workers.Summary; !strings.HasSuffix(got, "at least 24.") {
+		t.Errorf("after a move and a stop: %s", got)
+	}
+
+	others := sharingCell("a").event("web-1", "left", 30).event("web-2", "joined", 20)
+	if got := overviewOf(others).Workers.Summary; !strings.Contains(got, "web-1 disconnected") {
+		t.Errorf("with sessions that the workers have named: %s", got)
+	}
+}

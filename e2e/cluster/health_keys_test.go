@@ -266,6 +266,6 @@ func testExplainNamesHeldSlots(t *testing.T) {
 	c.must(c.submit(c.createKey("--scope submit --tenant globex"), 1))
 
 	c.must(c.submit(string(c.ClientConfig("acme").Token), 100))
-	c.await(`Held back: +\d of \d+ slots`, "status") // no job is late yet
+	c.await(`Held back: +\d of \d+ slots`, "status -o wide") // no job is late yet
 	c.await(`The free slots are held for other jobs`, "explain", "explain acme")
 }

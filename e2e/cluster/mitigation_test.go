@@ -38,7 +38,7 @@ func testNoCapIsOfferedThatStopsACustomersMail(t *testing.T) {
 	}
 
 	f.run("explain mail")
-	if out := f.run("status"); strings.Contains(out, "NOT_FOUND") {
+	if out := f.run("status -o wide"); strings.Contains(out, "NOT_FOUND") {
 		t.Errorf("explain has left a rejection:\n%s", out)
 	}
 }

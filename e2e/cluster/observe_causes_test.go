@@ -179,9 +179,9 @@ func testDiagnosisWithoutTheControlPlane(t *testing.T) {
 	harness.Pause(t, 10*time.Second)
 
 	for command, want := range map[string]string{
-		"status": "OLDEST WAIT", "explain": "no worker offered mail",
+		"status -o wide": "OLDEST WAIT", "explain": "no worker offered mail",
 	} {
-		got := s.CLI(nil, command)
+		got := s.CLI(nil, strings.Fields(command)...)
 		if !strings.Contains(got, want) || !strings.Contains(got, "control plane does not respond") {
 			t.Errorf("%s prints:\n%s", command, got)
 		}

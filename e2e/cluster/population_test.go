@@ -116,7 +116,8 @@ func testPlacementViews(t *testing.T) {
 
 	p.run("tenant", "update", "acme", "--anywhere", "--reservation", "0")
 	p.run("cell", "evacuate", "cell-a", "--yes")
-	for _, command := range []string{"status", "cell list", "cell get cell-a"} {
+	p.wantOutput("status", "Evacuation of cell-a", " moved, 0 held, ", " remaining")
+	for _, command := range []string{"cell list", "cell get cell-a"} {
 		p.wantOutput(command, "evacuating", " moved, 0 held, ", " remaining")
 	}
 

@@ -85,7 +85,7 @@ func testScreensCountTheConnectedSlots(t *testing.T) {
 	}
 
 	rows := regexp.MustCompile(`cell-a .* 16 \(shared\) .*\n *cell-b .* 19 \(shared\) `)
-	for _, line := range []string{"status", "top"} {
+	for _, line := range []string{"status -o wide", "top"} {
 		if out := f.run(line); !rows.MatchString(out) {
 			t.Errorf("%s lacks the slots that each cell can use:\n%s", line, out)
 		}

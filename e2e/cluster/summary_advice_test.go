@@ -79,7 +79,7 @@ func TestSeedingCausesNoRejections(t *testing.T) {
 
 		c.CLI(nil, "cluster", "seed", "--tenant", "acme", "--tenant", "globex",
 			"--keys-dir", filepath.Join(t.TempDir(), "keys"))
-		if out := c.CLI(nil, "status"); strings.Contains(out, "REJECTED") {
+		if out := c.CLI(nil, "status", "-o", "wide"); strings.Contains(out, "REJECTED") {
 			t.Errorf("the status lists rejections:\n%s", out)
 		}
 	})

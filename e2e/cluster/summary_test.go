@@ -116,7 +116,7 @@ func (d day) playHealthy(t *testing.T) {
 	}
 
 	s.wantEverywhere(true, regexp.MustCompile(""))
-	if out := s.run("status"); !regexp.MustCompile(d.says).MatchString(out) {
+	if out := s.run("status -o wide"); !regexp.MustCompile(d.says).MatchString(out) {
 		t.Errorf("status does not say %s:\n%s", d.says, out)
 	}
 	s.followInSweep()
@@ -141,6 +141,9 @@ func (s *stage) wantEverywhere(green bool, says *regexp.Regexp) {
 		out, _ := s.TryCLI(nil, command) // it fails while a cell is down
 		if strings.HasPrefix(out, "✓") != green || !says.MatchString(out) {
 			s.t.Errorf("%s disagrees:\n%s", command, out)
+		}
+		if screen, _, _ := strings.Cut(out, "Error:"); command == "status" && strings.Count(screen, "\n") > 25 {
+			s.t.Errorf("the status is too long:\n%s", out)
 		}
 	}
 

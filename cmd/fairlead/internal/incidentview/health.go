@@ -16,19 +16,21 @@ import (
 const lateRowsMax = 5
 
 // Health formats an overview's conditions, and the lanes with the most late jobs.
-func (s Style) Health(o *pb.GetOverviewResponse) string {
+func (s Style) Health(o *pb.GetOverviewResponse) string { return s.health(o, whole(o)).String() }
+
+func (s Style) health(o *pb.GetOverviewResponse, shown extent) *page {
 	p := &page{Style: s}
-	p.addHealth(o)
+	p.addHealth(o, shown)
 
 	late := slices.DeleteFunc(slices.Clone(o.GetBacklogs()), func(x *pb.Party) bool {
 		return x.GetOverdue() == 0
 	})
-	p.addBacklogs("", late[:min(len(late), lateRowsMax)], len(o.GetCells()) > 1, false)
-	return p.String()
+	p.addBacklogs("", late[:min(len(late), shown.late)], len(o.GetCells()) > 1, false)
+	return p
 }
 
 // addHealth adds the conditions and the workers, with which every screen begins.
-func (p *page) addHealth(o *pb.GetOverviewResponse) {
+func (p *page) addHealth(o *pb.GetOverviewResponse, shown extent) {
 	v, conditions := o.GetVerdict(), problem.Conditions(o)
 	color, sign := signOf(v.GetState())
 	p.say(color, sign+" "+v.GetMark()+" (times are UTC)")
@@ -36,7 +38,12 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 		p.say(plain, v.GetHeadline()+" "+v.GetLead())
 	}
 
-	for _, x := range conditions.GetProblems() {
+	for i, x := range conditions.GetProblems()[:shown.conditions] {
+		if i >= shown.detailed {
+			p.addSummary(x, o.GetTime())
+			continue
+		}
+
 		p.addProblem(x, o.GetTime())
 		if problem.Abridged(x) && x.GetSeverity() != problem.Note {
 			p.addCommand("List", problem.ListCommand(x))
@@ -46,8 +53,12 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 
 	p.say(plain, o.GetWorkers().GetSummary())
 	p.addKinds(o.GetWorkers())
-	for _, note := range v.GetNotes() {
+	for _, note := range v.GetNotes()[:shown.notes] {
 		p.say(plain, note)
+	}
+	if n := len(conditions.GetProblems()) - shown.conditions + len(v.GetNotes()) - shown.notes; n > 0 {
+		p.say(plain, "For "+display.Count(n, "more condition or note", "more conditions and notes")+
+			", add -o wide.")
 	}
 }
 
@@ -95,6 +106,13 @@ func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 
 // addProblem adds a problem or a condition, with its start if now is set.
 func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
+	p.addSummary(x, now)
+	p.indented("  ", plain, x.GetDetail())
+	p.indented("  ", plain, x.GetAdvice())
+	p.addCommand("Next", x.GetCommand())
+}
+
+func (p *page) addSummary(x *pb.Problem, now *timestamppb.Timestamp) {
 	text := x.GetSummary()
 	if now != nil && x.GetStartTime() != nil {
 		text += " Since " + summary.Clock(now.AsTime(), x.GetStartTime().AsTime()) + "."
@@ -108,9 +126,6 @@ func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
 	case problem.Note:
 		p.say(plain, "• "+text)
 	}
-	p.indented("  ", plain, x.GetDetail())
-	p.indented("  ", plain, x.GetAdvice())
-	p.addCommand("Next", x.GetCommand())
 }
 
 // addOmitted counts the problems that did not fit, if there are any. command lists them all.

@@ -18,7 +18,7 @@ func (s Style) Overview(o *pb.GetOverviewResponse) string { return s.overview(o)
 
 func (s Style) overview(o *pb.GetOverviewResponse) *page {
 	p := &page{Style: s}
-	p.addHealth(o)
+	p.addHealth(o, whole(o))
 	p.addBacklogs("Largest backlogs", o.GetBacklogs(), len(o.GetCells()) > 1, true)
 
 	var involved []*pb.Party

@@ -201,7 +201,8 @@ func TestARevokedKeyIsNamedBesideOtherWorkers(t *testing.T) {
 
 func testARevokedKeyIsNamedBesideOtherWorkers(t *testing.T) {
 	c := startKeyCluster(t, nil)
-	secret, acme := c.createKey("--scope work --description reports"), string(c.ClientConfig("acme").Token)
+	secret := c.createKey("--scope work --description reports")
+	acme := string(c.ClientConfig("acme").Token)
 	c.work(c.createKey("--scope work --description mail"), time.Millisecond)
 	exited := c.workOn("report", secret, time.Millisecond)
 	c.CLI(nil, "job", "submit", "report", "--token", acme, "--wait")

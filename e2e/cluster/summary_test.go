@@ -142,7 +142,8 @@ func (s *stage) wantEverywhere(green bool, says *regexp.Regexp) {
 		if strings.HasPrefix(out, "✓") != green || !says.MatchString(out) {
 			s.t.Errorf("%s disagrees:\n%s", command, out)
 		}
-		if screen, _, _ := strings.Cut(out, "Error:"); command == "status" && strings.Count(screen, "\n") > 25 {
+		screen, _, _ := strings.Cut(out, "Error:")
+		if command == "status" && strings.Count(screen, "\n") > 25 {
 			s.t.Errorf("the status is too long:\n%s", out)
 		}
 	}

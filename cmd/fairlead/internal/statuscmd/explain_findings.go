@@ -45,7 +45,8 @@ func (f *finding) advise(a cause.Account, tenant, in, job string) {
 
 	// Only an operator learns the cell. A tenant can only run commands about its own jobs.
 	f.Next, f.Command = a.Mitigation(cmp.Or(in, "the tenant's cell")), a.Command(tenant, in, job)
-	ownJobs := strings.HasPrefix(f.Command, "fairlead job ") && !strings.Contains(f.Command, "--all-tenants")
+	ownJobs := strings.HasPrefix(f.Command, "fairlead job ") &&
+		!strings.Contains(f.Command, "--all-tenants")
 	if in == "" && !ownJobs && !strings.HasPrefix(f.Command, "fairlead explain ") {
 		f.Command = ""
 	}

@@ -111,7 +111,8 @@ func section(p *pb.Problem) int {
 
 	switch p.Kind { //nolint:exhaustive // all other kinds come last
 	case problem.CellDown, problem.ControlDown, problem.StalledWrites, problem.Overload,
-		problem.DeadAgents, problem.NoData, problem.ExpiredCertificates, problem.RejectedKeys:
+		problem.DeadAgents, problem.NoData, problem.ExpiredCertificates, problem.RejectedKeys,
+		problem.OnHold:
 		return servers
 	case problem.NoWorker, problem.LostWorkers:
 		return workers

@@ -129,3 +129,12 @@ func TestTheHeadlineIsTheFirstProblemAndNotItsEffect(t *testing.T) {
 		t.Errorf("got %v", v)
 	}
 }
+
+func TestAHoldComesBeforeWhatItStops(t *testing.T) {
+	o := overviewOf(sharingCell("a").problem(problem.NoWorker, problem.Warning, "mail").
+		problem(problem.OnHold, problem.Critical, ""))
+
+	if first := o.Conditions[0]; first.Kind != problem.OnHold || o.Verdict.Headline != first.Summary {
+		t.Errorf("got %v", o.Conditions)
+	}
+}

@@ -114,7 +114,7 @@ func (q *quota) check(now cell.Instant, c *engine.QuotaCount, d Demand, apart bo
 	_, reported := q.Unit.Resource()
 	fitsLater := reported && c.Settled[0]+c.Settled[1]+n <= q.Max
 	switch value := c.Total() + n; {
-	case fitsLater && d.Overdraws:
+	case fitsLater && (d.Overdraws || d.Awaited):
 		return Hit{} // the estimates of its own group must not reject it
 	case value > q.Max && fitsLater:
 		return Hit{Action: q.action, Err: q.rejectionByEstimates(now, value), Unsure: true}

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/history/flight"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -588,24 +589,54 @@ func TestWaitsSurviveAMoveAndARestart(t *testing.T) {
 	})
 }
 
+// A wait's results, the event flight.Woken and the object engine.ObjectOrphans all follow from a
+// stored wait or a batch of children.
 func TestAWaitNeedsItsLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.LevelMin })
-		l := w.startParent(&pb.JobSpec{})
-		w.wake(l.GetJobId())
+	results := map[engine.WaitResult]pb.WaitResult{
+		engine.WaitPending:  pb.WaitResult_WAIT_RESULT_PENDING,
+		engine.WaitFinished: pb.WaitResult_WAIT_RESULT_FINISHED,
+		engine.WaitWoken:    pb.WaitResult_WAIT_RESULT_WOKEN,
+		engine.WaitTimedOut: pb.WaitResult_WAIT_RESULT_TIMED_OUT,
+	}
 
-		_, err := w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: childrenOf(l, "a")})
-		if err == nil || !strings.Contains(err.Error(), "feature level 16") {
-			t.Error(err)
-		}
+	for _, level := range []int{cell.LevelMin, cell.Level16} {
+		synctest.Test(t, func(t *testing.T) {
+			w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = level })
+			allowed := level == cell.Level16
+			l := w.startParent(&pb.JobSpec{})
+			id := l.GetJobId()
 
-		w.reportOne(waiting(l, &pb.Wait{Name: "a"}))
-		j := w.job(w.acme, l.GetJobId())
-		if j.GetFailedAttempts() != 1 || !strings.Contains(j.GetError(), "feature level 16") ||
-			len(j.GetWaits()) > 0 || j.GetWakeUpPending() {
-			t.Error(j)
-		}
-	})
+			_, err := w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: childrenOf(l, "a")})
+			if (err == nil) != allowed {
+				t.Errorf("at level %d, a batch of children gets %v", level, err)
+			}
+
+			w.wake(id)
+			w.reportOne(waiting(l, &pb.Wait{Name: "a"}))
+			j := w.job(w.acme, id)
+			if rejected := strings.Contains(j.GetError(), "feature level 16"); rejected == allowed ||
+				j.GetWakeUpPending() {
+				t.Errorf("at level %d, the job is %v", level, j)
+			}
+
+			jobID, _ := cell.ParseJobID("", id)
+			stored := stateOf(w.Node).Job(jobID)
+			wait, hasWait := stored.LastWait()
+			want, got := pb.WaitResult_WAIT_RESULT_UNSPECIFIED, pb.WaitResult_WAIT_RESULT_UNSPECIFIED
+			if hasWait {
+				want, got = results[wait.Result], j.GetWaits()[0].GetResult()
+			}
+			if recordsWoken := stored.EndedInWait(); hasWait != allowed || recordsWoken != allowed || got != want {
+				t.Errorf("at level %d, the wait is %+v, and the event %d is recorded: %v",
+					level, wait, flight.Woken, recordsWoken)
+			}
+
+			w.mustCancelJob(id)
+			if n := stored.Lane.ObjectCount(engine.ObjectOrphans); n != 0 {
+				t.Errorf("at level %d, %d parents without children are listed", level, n)
+			}
+		})
+	}
 }
 
 func TestAFullBacklogRejectsNoOrdinaryWait(t *testing.T) {
@@ -662,5 +693,54 @@ func TestAGrandchildCannotFollowAJobThatWaitsForTheParent(t *testing.T) {
 			Operation: "child", Sequence: "q", BatchId: childrenOf(l, "pages"),
 			BatchParent: child.GetJobId() + ":" + child.GetToken(),
 		}, connect.CodeInvalidArgument, "BAD_FIELD", "job.sequence")
+	})
+}
+
+func TestALaterAttemptMayRepeatAChildWithAnotherPayload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		l := w.startParent(&pb.JobSpec{})
+		first := w.submitChildren(l, "pages", 1)[0]
+		again := &pb.JobSpec{
+			Operation: "child", BatchId: childrenOf(l, "pages"), Payload: jsonPayload("2"),
+			IdempotencyKey: childrenOf(l, "pages") + "/0",
+		}
+		if _, err := w.offer(w.acme, again); connect.CodeOf(err) != connect.CodeAlreadyExists {
+			t.Errorf("two children of one attempt share a key: %v", err)
+		}
+
+		w.reportOne(released(l, &pb.Release{Delay: durationpb.New(time.Second)}))
+		w.resume()
+		w.wantDuplicate(w.acme, again, first)
+	})
+}
+
+func TestEstimatesKeepNoParentFromItsChildren(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, nil)
+		quotas, err := tenancy.ParseQuotas("quota", []string{"tokens=1000,per=month"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: quotas})
+		l := w.startParent(&pb.JobSpec{Resources: map[string]float64{"tokens": 1000}})
+
+		if _, err := w.offer(w.acme, &pb.JobSpec{Operation: "other"}); err == nil {
+			t.Error("the estimate rejects no job")
+		}
+		w.fanOut(l, "pages", 2)
+	})
+}
+
+func TestResultsLeaveSpaceForTheNextChildren(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.FinishedBytesMax = 100 << 10 })
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 200 << 10})
+		w.fanOut(w.startParent(&pb.JobSpec{}), "a", 10)
+		for range 10 {
+			w.reportOne(succeeded(w.leaseOne(w.worker, "s", "child"), strings.Repeat("1", 50<<10)))
+		}
+
+		w.fanOut(w.resume("a FINISHED 10/0/0"), "b", 10)
 	})
 }

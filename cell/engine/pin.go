@@ -57,7 +57,8 @@ func (s *State) pinReasonOf(j *Job) pinReason {
 //
 // Admission control cannot limit results, so memory is protected here: a lane pins no more than
 // the cell has free. A batch that nothing depends on yet pins at most half of the tenant's backlog
-// limit, so that the rest of its jobs and its follow-up jobs can still be submitted.
+// limit, so that the rest of its jobs and its follow-up jobs can still be submitted. So does a batch
+// of children, whose parent may need to submit more.
 func (s *State) tryPin(j *Job) bool {
 	if !s.limits.TieredRetention {
 		return false
@@ -71,7 +72,7 @@ func (s *State) tryPin(j *Job) bool {
 	l, bytes := j.Lane, j.finishedBytes()
 	free := s.limits.LiveBytesMax - s.totals.liveBytes - bytes
 	limit := free
-	if reason == pinnedByBatch && !l.hasDependents(Dependency{Batch: j.Spec.Links.Batch}) {
+	if reason == pinnedByBatch && s.mayGrow(l, j.Spec.Links.Batch) {
 		_, backlog := l.Tenant.bounds(s.limits)
 		limit = min(limit, backlog/2)
 	}
@@ -82,6 +83,12 @@ func (s *State) tryPin(j *Job) bool {
 
 	s.setPin(j, reason)
 	return true
+}
+
+// mayGrow reports whether the work that a batch belongs to may need further submissions.
+func (s *State) mayGrow(l *Lane, batch string) bool {
+	_, holdsChildren := s.parentOf(l, batch)
+	return holdsChildren || !l.hasDependents(Dependency{Batch: batch})
 }
 
 func (s *State) setPin(j *Job, reason pinReason) {

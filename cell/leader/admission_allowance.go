@@ -67,6 +67,7 @@ func (ad *admission) demandOf(s *Submit, t *engine.Tenant, f *engine.SubmitFact)
 		Overdraws: s.firstFollower != nil && s.firstFollower != f,
 	}
 	if t.Policy.Quotas.CountResources() {
+		d.Awaited = ad.runningParent(f) != nil
 		ad.allowanceOf(t).Expect(&d, func(r cell.Resource) budget.Expectation {
 			return ad.core.state.ExpectedUse(t, &f.Spec, r)
 		})

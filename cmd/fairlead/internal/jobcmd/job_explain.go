@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -41,7 +42,11 @@ func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
 	var desc output.Fields
 	desc.Line("Job", e.GetJobId())
 	desc.Line("State", stateText(e.GetState()))
-	desc.Line("Reason", output.Enum(e.GetReason(), "WAIT_REASON_"))
+	if problem.Reason(e) == cause.Snoozed { // the API's enumeration has it as a backoff
+		desc.Line("Reason", e.GetReasonName())
+	} else {
+		desc.Line("Reason", output.Enum(e.GetReason(), "WAIT_REASON_"))
+	}
 	desc.Line("Because", e.GetMessage())
 	if delay := e.GetDelay(); delay != nil {
 		desc.Line("Backlog", problem.Delay(delay).Text())

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -31,10 +32,11 @@ These commands require an API key with the admin scope.`,
 	return cmd
 }
 
-const organizationLimit = "maximum usage by all of the organization's tenants, in `slots` (cost " +
-	"units per second); must exceed their reservations; 0 for no limit"
-
-func tenantPrefixFlag(cmd *cobra.Command, prefix *string) {
+func addOrganizationFlags(cmd *cobra.Command, f *shareFlags, prefix *string) {
+	f.add(cmd, tenancy.OrganizationSettings)
+	cmd.Flags().Lookup("compute-limit").Usage = "maximum usage by all of the organization's " +
+		"tenants, in slots (cost units per second); must exceed their reservations; 0 or none " +
+		"for no limit"
 	cmd.Flags().StringVar(prefix, "tenant-prefix", "",
 		"let the organization's API keys create tenants by first use if their ids start with this "+
 			"`prefix`, such as acme-; \"\" allows none")
@@ -56,10 +58,13 @@ of its tenants' reservations.`,
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.CreateOrganizationRequest{
-				Id: s.Arg, DisplayName: f.displayName, Weight: cli.IfSet(s.Cmd, "weight", f.weight),
-				ReservationInteractive: f.reservation.Amounts["interactive"],
-				ReservationBatch:       f.reservation.Amounts["batch"], Limit: f.limit,
-				Plan: f.plan, Overrides: f.overrides(s.Cmd), TenantPrefix: prefix,
+				Id: s.Arg, DisplayName: f.displayName, TenantPrefix: prefix,
+				Plan: f.plan, Overrides: f.given.Names(),
+
+				Weight:                 f.ifGiven(tenancy.SettingWeight, f.policy.Weight.Float()),
+				ReservationInteractive: f.policy.Reservation[0].Float(),
+				ReservationBatch:       f.policy.Reservation[1].Float(),
+				Limit:                  f.policy.Limit.Float(),
 			}
 			resp, err := cli.Do(ctx, s, s.Organizations.CreateOrganization, req)
 			if err != nil {
@@ -76,8 +81,7 @@ of its tenants' reservations.`,
 			return nil
 		},
 	})
-	f.add(cmd, organizationLimit)
-	tenantPrefixFlag(cmd, &prefix)
+	addOrganizationFlags(cmd, &f, &prefix)
 	return cmd
 }
 
@@ -99,10 +103,10 @@ waiting jobs.`,
 
 			req = &pb.UpdateOrganizationRequest{
 				Id: args[0], DisplayName: cli.IfSet(cmd, "display-name", f.displayName),
-				Weight:                 cli.IfSet(cmd, "weight", f.weight),
-				ReservationInteractive: f.reservation.Get("interactive"),
-				ReservationBatch:       f.reservation.Get("batch"),
-				Limit:                  cli.IfSet(cmd, "compute-limit", f.limit),
+				Weight:                 f.ifGiven(tenancy.SettingWeight, f.policy.Weight.Float()),
+				ReservationInteractive: f.reservation(tenancy.SettingReservationInteractive),
+				ReservationBatch:       f.reservation(tenancy.SettingReservationBatch),
+				Limit:                  f.ifGiven(tenancy.SettingLimit, f.policy.Limit.Float()),
 				Plan:                   cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
 				TenantPrefix: cli.IfSet(cmd, "tenant-prefix", prefix),
 			}
@@ -124,8 +128,7 @@ waiting jobs.`,
 			return organizationView(a).Print(s.Out, resp.GetOrganization())
 		},
 	})
-	f.add(cmd, organizationLimit)
-	tenantPrefixFlag(cmd, &prefix)
+	addOrganizationFlags(cmd, &f, &prefix)
 	return cmd
 }
 

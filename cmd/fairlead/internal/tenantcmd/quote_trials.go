@@ -39,11 +39,11 @@ func rehearse(
 		return nil, err
 	}
 
-	asked, _ := f.objective.terms() // request has validated them
+	asked := f.objective.terms()
 	c.Slots, c.Tenant = int(q.GetSlots()), quotedPolicy(q.GetTenant(), asked)
 	for _, class := range cell.Classes() {
-		ppm, _ := objectiveTermNames(class)
-		_, named := asked[ppm]
+		ppm, _ := tenancy.ObjectiveTerms(class)
+		named := f.objective.given.Has(ppm.Setting())
 		if !named && f.reservation.Get(class.String()) == nil && len(asked)+len(f.reservation.Amounts) > 0 {
 			continue
 		}

@@ -12,11 +12,13 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // TenantCommand returns fairlead tenant.
@@ -40,73 +42,45 @@ type tenantFlags struct {
 	shareFlags
 
 	organization string
-	credit       creditValue
-	runningMax   int64
-	starts       startsValue
-	jobsMax      int64
-	bytesMax     cli.SizeValue
 	placement    placementFlags
-	terms        termFlags
-	quotas       quotaFlag
-	texts        textFlags
 }
 
 func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	orderSections(cmd)
-	f.shareFlags.add(cmd,
-		"maximum usage in both classes combined, in `slots` (cost units per second); 0 for no limit")
-	f.credit = creditValue{cli.NewAmounts(creditExample, "max", "refill", "extra")}
-	flags := cmd.Flags()
+	f.ofTenant = true
+	f.shareFlags.add(cmd, tenancy.AllSettings)
 	cli.AddFlags(cmd, generalSection, func() {
-		flags.StringVar(&f.organization, "organization", "",
+		cmd.Flags().StringVar(&f.organization, "organization", "",
 			"`id` of the tenant's organization; empty for none")
 	})
-	cli.AddFlags(cmd, shareSection, func() {
-		flags.Var(&f.credit, "credit",
-			"burst credit, as `"+creditExample+"`: its size in cost units, and its refill and "+
-				"spending rates in units per second; 0 for none")
-		flags.Int64Var(&f.runningMax, "running-max", 0,
-			"maximum number of `jobs` running at once; 0 for no limit")
-		flags.Var(&f.starts, "starts",
-			"maximum job starts in any period, as `jobs/period`, such as 2/120s; 0 for no limit")
-	})
-	cli.AddFlags(cmd, rateSection, func() { f.quotas.add(cmd) })
-	cli.AddFlags(cmd, storageSection, func() {
-		flags.Int64Var(&f.jobsMax, "backlog-jobs-max", 0,
-			"maximum number of unfinished jobs per class; 0 uses the cell's default")
-		flags.Var(&f.bytesMax, "backlog-bytes-max",
-			"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
-	})
 	cli.AddFlags(cmd, "Placement flags", func() { f.placement.add(cmd, updates) })
-	f.terms.add(cmd)
-	f.texts = addTextFlags(cmd)
 }
 
-// check returns all errors that can be found without a server.
+// check parses the settings, and returns all errors that can be found without a server.
 func (f *tenantFlags) check() error {
-	errs := []error{f.shareFlags.check(), f.placement.check(), f.terms.check(), f.quotas.check()}
-	const remedy = "specify a limit, or 0 for the default"
-	errs = append(errs, f.texts.check(),
-		cli.CheckOptional("--organization", f.organization, cli.CheckTenant),
-		cli.NotNegative("--running-max", f.runningMax, remedy),
-		cli.NotNegative("--backlog-jobs-max", f.jobsMax, remedy),
-		cli.NotNegative("--backlog-bytes-max", f.bytesMax.Bytes, remedy))
+	errs := []error{f.shareFlags.check(), f.placement.check()}
+	for _, quota := range f.flags["quota"].texts { // the table would read it as no quotas
+		errs = append(errs, cli.InvalidIf(strings.TrimSpace(quota) == "", "--quota",
+			"specify a quota such as 100/day, or none", "is %q", quota))
+	}
+	errs = append(errs, cli.CheckOptional("--organization", f.organization, cli.CheckTenant))
 	return errors.Join(errs...)
 }
 
+// createRequest lists the given settings as overrides, because its fields cannot distinguish 0 from
+// unset.
 func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *pb.CreateTenantRequest {
+	u := f.updateRequest(cmd, id)
 	req := &pb.CreateTenantRequest{
-		Id: id, DisplayName: f.displayName, Weight: cli.IfSet(cmd, "weight", f.weight),
-		BacklogJobsMax: f.jobsMax, BacklogBytesMax: f.bytesMax.Bytes,
-		Organization: f.organization, ReservationInteractive: f.reservation.Amounts["interactive"],
-		ReservationBatch: f.reservation.Amounts["batch"],
-		Limit:            f.limit, RunningMax: f.runningMax, Terms: f.terms.given(cmd),
-		Quotas: f.quotas.given().GetQuotas(),
-		Plan:   f.plan, Overrides: f.overrides(cmd),
+		Id: id, DisplayName: f.displayName, Organization: f.organization,
+		Plan: f.plan, Overrides: f.given.Names(),
+		Weight: u.Weight, Limit: u.GetLimit(), Credit: u.GetCredit(), Starts: u.GetStarts(),
+		ReservationInteractive: u.GetReservationInteractive(),
+		ReservationBatch:       u.GetReservationBatch(), RunningMax: u.GetRunningMax(),
+		BacklogJobsMax: u.GetBacklogJobsMax(), BacklogBytesMax: u.GetBacklogBytesMax(),
+		Terms: u.GetTerms(), Quotas: u.GetQuotas().GetQuotas(),
 	}
-	f.texts.fill(req)
-	req.Credit = cli.SetOr(cmd, "credit", f.credit.credit(), nil)
-	req.Starts = cli.SetOr(cmd, "starts", f.starts.starts(), nil)
+	f.fillTexts(req)
 	if f.placement.given(cmd) {
 		req.Placement = f.placement.apply(cmd, nil)
 	}
@@ -116,22 +90,43 @@ func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *pb.CreateTen
 // updateRequest builds the request without the placement rules. The caller sets those, because it
 // must first fetch the existing rules.
 func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *pb.UpdateTenantRequest {
+	p := &f.policy
 	req := &pb.UpdateTenantRequest{
 		Id: id, DisplayName: cli.IfSet(cmd, "display-name", f.displayName),
-		Weight:                 cli.IfSet(cmd, "weight", f.weight),
-		BacklogJobsMax:         cli.IfSet(cmd, "backlog-jobs-max", f.jobsMax),
-		BacklogBytesMax:        cli.IfSet(cmd, "backlog-bytes-max", f.bytesMax.Bytes),
-		Organization:           cli.IfSet(cmd, "organization", f.organization),
-		ReservationInteractive: f.reservation.Get("interactive"),
-		ReservationBatch:       f.reservation.Get("batch"), Limit: cli.IfSet(cmd, "compute-limit", f.limit),
-		RunningMax: cli.IfSet(cmd, "running-max", f.runningMax),
-		Terms:      f.terms.given(cmd), Quotas: f.quotas.given(),
-		Plan: cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
+		Organization: cli.IfSet(cmd, "organization", f.organization),
+		Plan:         cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
+
+		Weight:                 f.ifGiven(tenancy.SettingWeight, p.Weight.Float()),
+		ReservationInteractive: f.reservation(tenancy.SettingReservationInteractive),
+		ReservationBatch:       f.reservation(tenancy.SettingReservationBatch),
+		Limit:                  f.ifGiven(tenancy.SettingLimit, p.Limit.Float()),
+		RunningMax:             f.ifGiven(tenancy.SettingRunningMax, p.RunningMax),
+		BacklogJobsMax:         f.ifGiven(tenancy.SettingBacklogJobsMax, p.BacklogJobsMax),
+		BacklogBytesMax:        f.ifGiven(tenancy.SettingBacklogBytesMax, p.BacklogBytesMax),
+		Terms:                  f.terms(),
 	}
-	f.texts.fill(req)
-	req.Credit = cli.SetOr(cmd, "credit", f.credit.credit(), nil)
-	req.Starts = cli.SetOr(cmd, "starts", f.starts.starts(), nil)
+	if c := p.Credit; f.given.Has(tenancy.SettingCredit) {
+		req.Credit = &pb.Credit{
+			Max: float64(c.Max) / cell.Unit, Refill: c.Refill.Float(), Extra: c.Extra.Float(),
+		}
+	}
+	if f.given.Has(tenancy.SettingStarts) {
+		req.Starts = &pb.StartRate{Jobs: p.Starts.Jobs, Per: wire.Duration(p.Starts.Per)}
+	}
+	if f.given.Has(tenancy.SettingQuotas) {
+		req.Quotas = &pb.QuotaList{Quotas: p.Quotas.Texts()}
+	}
+	f.fillTexts(req)
 	return req
+}
+
+// fillTexts copies the given text settings into a request that creates or updates a tenant.
+func (f *tenantFlags) fillTexts(req proto.Message) {
+	for _, t := range f.policy.TextSettings() {
+		if f.given.Has(t.Setting) {
+			wire.SetText(req, t, t.Setting.Format(&f.policy))
+		}
+	}
 }
 
 func tenantCreateCommand(a *cli.App) *cobra.Command {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/lib/text/display"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/contractview"
@@ -22,7 +23,7 @@ import (
 // quoteFlags hold the proposed guarantees and the assumptions about the workload.
 type quoteFlags struct {
 	reservation, load  cli.AmountsValue
-	objective          objectiveFlag
+	objective          settingFlags
 	weight             float64
 	organization       string
 	placement          placementFlags
@@ -71,23 +72,22 @@ Requires an API key with the operate scope.`,
 		"run time of the tenant's jobs (default: as recorded, or a tenth of the SLO's target)")
 	flags.Var(&f.floodTime, "flood-job-time",
 		"run time of other tenants' jobs in the flood (default: their longest in the last hour)")
-	f.objective.add(cmd)
+	f.objective.add(cmd, 1<<tenancy.SettingObjectiveInteractive|1<<tenancy.SettingObjectiveBatch)
 	f.placement.add(cmd, true)
 	return cmd
 }
 
 // request returns the request, or all errors that can be found without a server.
 func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenantRequest, error) {
-	if len(args)+len(f.reservation.Amounts)+len(f.objective) == 0 {
+	if len(args)+len(f.reservation.Amounts) == 0 && !cmd.Flags().Changed("slo") {
 		return nil, failure.Usagef(
 			"specify a reservation or an SLO, such as --reservation batch=20 --slo batch=95%,1m",
 			"there is nothing to quote")
 	}
 
 	price, errPrice := givenPrice(cmd)
-	_, errObjective := f.objective.terms()
 	_, errWeight := cell.ParseWeight("--weight", f.weight)
-	errs := []error{errPrice, errObjective, errWeight, f.placement.check()}
+	errs := []error{errPrice, f.objective.parse(), errWeight, f.placement.check()}
 	errs = append(errs, cli.CheckEach("TENANT", args, cli.CheckTenant))
 	for _, name := range config.ClassNames() {
 		errs = append(errs, cli.CheckRate("--reservation "+name, f.reservation.Amounts[name]),
@@ -160,7 +160,7 @@ func suggestQuoteSteps(a *cli.App, cmd *cobra.Command, q *pb.QuoteTenantResponse
 		}
 	}
 
-	for _, objective := range f.objective {
+	for _, objective := range f.objective.flags["slo"].texts {
 		add("slo", objective)
 	}
 

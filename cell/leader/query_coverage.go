@@ -53,6 +53,13 @@ func (q *Query) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[s
 	}
 }
 
+// OnlyUnknownOperations reports whether a lane has operations that no worker offers, and all of them
+// may be misspelled.
+func (q *Query) OnlyUnknownOperations(id cell.Lane) bool {
+	_, unknown := q.core.sched.Query().Unoffered(id)
+	return unknown
+}
+
 // HasUnserved reports whether a tenant has waiting jobs that no worker can run.
 func (q *Query) HasUnserved(now cell.Instant, c *Coverage, tenant cell.TenantID) bool {
 	for _, class := range cell.Classes() {

@@ -119,7 +119,7 @@ func TestHungProviderFromStartToEnd(t *testing.T) {
 	s.createBudget("slow-sms", fmt.Sprint(max(1, int(s.slots/4))), "sms")
 	s.cancelRunning("", "sms")
 	s.pass(15 * time.Minute)
-	s.wantCause(cause.Drained)
+	s.wantCause(cause.SlowOperationLimited)
 	for _, p := range s.order {
 		if p.started == 0 && p.run < time.Minute && s.now.Sub(p.at) > 3*incidentWithin {
 			t.Fatalf("%s does not call the provider, but still waits", p.name)

@@ -146,8 +146,9 @@ func (r *Round) countLate(id cell.TenantID, l *lane) {
 		account = &cause.Account{}
 	}
 
+	ownLimit := containsFlood(account.Cause) && !l.activity.limits.holdUsualLoad(account.Cause)
 	r.seen.census.Add(census.Trouble{
-		Reason: account.Cause.String(), OwnLimit: containsFlood(account.Cause), Since: run.since,
+		Reason: account.Cause.String(), OwnLimit: ownLimit, Since: run.since,
 		Plan: string(r.c.source.Plan(id)), Operation: string(account.Operation),
 		ConcurrencyKey: run.key,
 	}, 1, census.Example{Tenant: id})

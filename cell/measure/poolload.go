@@ -183,6 +183,7 @@ func (r *Round) observeLoad(a *activity, view, data *laneData, s *LaneSample, jo
 	sample := cause.Sample{
 		Held:      jobs.slots,
 		Limited:   data.limited && jobs.ready > 0 && !queued,
+		Lowered:   a.limits.areLowered(),
 		Ran:       duration(load.run),
 		Throttled: min(1, float64(load.throttles/max(1, load.finishes))),
 		Oldest:    age,

@@ -234,3 +234,30 @@ func TestATransferHidesNoOutageDuringAFlood(t *testing.T) {
 		})
 	}
 }
+
+func TestALoweredCapOfTheOnlyActiveTenantFailsTheCheck(t *testing.T) {
+	simulated.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, harness.ClusterConfig{
+			Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
+		})
+		work := func(ctx context.Context, _ *worker.Task) (client.Payload, error) {
+			return client.Payload{}, client.Pause(ctx, time.Second)
+		}
+		newSceneRecord(t, c).startWorker(worker.Config{Slots: 8}, work, "pdf")
+
+		acme, job := c.Client("acme"), client.Job{Operation: "pdf"}
+		submitFor := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); harness.Pause(t, time.Second/3) {
+				submitRepeated(t, acme, job, 1)
+			}
+		}
+		submitFor(2 * time.Minute)
+		c.CLI(nil, "status", "--check")
+
+		c.CLI(nil, "tenant", "update", "acme", "--running-max", "1")
+		submitFor(time.Minute)
+		if out, err := c.TryCLI(nil, "status", "--check"); err == nil {
+			t.Errorf("the status says:\n%s", out)
+		}
+	})
+}

@@ -35,7 +35,7 @@ var reasonsLike = map[string]string{
 	// Only the census reports these delays.
 	"concurrency_key": `own_volume own_limit start_rate limit organization_limit
 		throttled`,
-	"operation_paused": `paused unknown_operation probation`,
+	"operation_paused": `paused unknown_operation probation slow_operation_limited`,
 
 	// These are incidents as soon as one tenant is late. So is the rejection of the workers.
 	"no_worker": `unknown unexplained neighbour too_few_workers fault stopping move budget_drained

@@ -39,9 +39,9 @@ func credentialText(p *pb.Problem, s *pb.ProblemSubject) (summary, command strin
 }
 
 // SettleWorkersKeys decides about the rejected API keys of workers that others may have replaced. Such
-// a key stays a problem only while jobs have no worker. The arguments are not modified.
+// a key stays a problem only while a known operation has no worker. The arguments are not modified.
 func SettleWorkersKeys(all []*pb.Problem) (settled []*pb.Problem) {
-	unserved := slices.ContainsFunc(all, func(p *pb.Problem) bool { return p.Kind == NoWorker })
+	unserved := slices.ContainsFunc(all, lostItsWorkers)
 	for _, p := range all {
 		if !Subject(p).StopsWorkers || p.Severity == Critical {
 			settled = append(settled, p)
@@ -52,6 +52,23 @@ func SettleWorkersKeys(all []*pb.Problem) (settled []*pb.Problem) {
 		}
 	}
 	return settled
+}
+
+// lostItsWorkers reports whether a problem is about an operation that has no worker, and that is
+// unlikely to be a misspelling.
+func lostItsWorkers(p *pb.Problem) bool {
+	known := func(s *pb.ProblemSubject) bool { return !s.GetUnknownOperation() }
+	return p.Kind == NoWorker && slices.ContainsFunc(p.Subjects, known)
+}
+
+// KeyOfMissingWorkers returns the problem of the rejected API key that may have left an operation
+// without workers, or nil.
+func KeyOfMissingWorkers(h *pb.Health, p *pb.Problem) *pb.Problem {
+	key := WorkersKey(h)
+	if p.Kind == NoWorker && (key.GetSeverity() == Critical || lostItsWorkers(p)) {
+		return key
+	}
+	return nil
 }
 
 // WorkersKey returns the problem of a rejected API key that has stopped workers, or nil. New
@@ -67,9 +84,8 @@ func WorkersKey(h *pb.Health) *pb.Problem {
 
 // adviseOnWorkersKey gives that advice for the operations that have no worker.
 func adviseOnWorkersKey(h *pb.Health) {
-	key := WorkersKey(h)
 	for _, p := range h.Problems {
-		if key != nil && p.Kind == NoWorker {
+		if key := KeyOfMissingWorkers(h, p); key != nil {
 			p.Command = key.Command
 		}
 	}

@@ -87,7 +87,7 @@ func addConditions(
 // advise says what a condition's command leaves out. No command of ours can start a server.
 func (c *conditions) advise(p *pb.Problem) {
 	switch {
-	case p.Kind == problem.NoWorker && problem.WorkersKey(c.overview.Health) != nil:
+	case problem.KeyOfMissingWorkers(c.overview.Health, p) != nil:
 		p.Advice = "If its workers used the rejected API key, restart them with a new one."
 	case p.Kind == problem.NoWorker:
 		p.Advice = "If no worker has ever run this operation, check its name for a misspelling."

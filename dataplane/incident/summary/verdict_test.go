@@ -138,3 +138,12 @@ func TestAHoldComesBeforeWhatItStops(t *testing.T) {
 		t.Errorf("got %v", o.Conditions)
 	}
 }
+
+func TestAMisspelledJobHidesNoCriticalProblem(t *testing.T) {
+	o := overviewOf(sharingCell("a").problem(problem.NoWorker, problem.Warning, "mial").
+		problem(problem.FailingJobs, problem.Critical, "mail").failures("mail", 100, 100, 1))
+
+	if v := o.Verdict; !strings.Contains(v.Headline, "100 of 100 attempts") {
+		t.Errorf("got %v", v)
+	}
+}

@@ -28,3 +28,15 @@ func TestARejectedWorkersKeyStaysWhileAnOperationHasNoWorker(t *testing.T) {
 		t.Errorf("after a rotation, the overview has %v and %v", o.Conditions, o.Health)
 	}
 }
+
+func TestAMisspellingRevivesNoRotatedKey(t *testing.T) {
+	s := sharingCell("a").problem(problem.NoWorker, problem.Warning, "mial")
+	s.Health.Problems[0].Subjects[0].UnknownOperation = true
+	key := problem.Of(problem.RejectedKeys, problem.Note, &pb.ProblemSubject{StopsWorkers: true})
+
+	all := Overview(noon, []*pb.GetSituationResponse{s.GetSituationResponse},
+		&pb.Health{Problems: []*pb.Problem{key}}).Conditions
+	if len(all) != 1 || !strings.Contains(all[0].Advice, "misspell") {
+		t.Errorf("the conditions are %v", all)
+	}
+}

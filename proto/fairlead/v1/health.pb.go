@@ -687,9 +687,11 @@ type ProblemSubject struct {
 	// The id of an API key.
 	KeyId string `protobuf:"bytes,16,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	// Workers were rejected with that key.
-	StopsWorkers  bool `protobuf:"varint,17,opt,name=stops_workers,json=stopsWorkers,proto3" json:"stops_workers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StopsWorkers bool `protobuf:"varint,17,opt,name=stops_workers,json=stopsWorkers,proto3" json:"stops_workers,omitempty"`
+	// The operation has no worker, the cell knows of no run of it, and no other tenant uses it.
+	UnknownOperation bool `protobuf:"varint,18,opt,name=unknown_operation,json=unknownOperation,proto3" json:"unknown_operation,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ProblemSubject) Reset() {
@@ -837,6 +839,13 @@ func (x *ProblemSubject) GetKeyId() string {
 func (x *ProblemSubject) GetStopsWorkers() bool {
 	if x != nil {
 		return x.StopsWorkers
+	}
+	return false
+}
+
+func (x *ProblemSubject) GetUnknownOperation() bool {
+	if x != nil {
+		return x.UnknownOperation
 	}
 	return false
 }
@@ -2749,7 +2758,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x05limit\x18\x06 \x01(\x03R\x05limit\x12\x12\n" +
 	"\x04held\x18\a \x01(\bR\x04held\x126\n" +
 	"\bkept_for\x18\b \x01(\v2\x1b.fairlead.v1.ProblemSubjectR\akeptFor\x12\x17\n" +
-	"\aon_hold\x18\t \x01(\bR\x06onHold\"\xe3\x03\n" +
+	"\aon_hold\x18\t \x01(\bR\x06onHold\"\x90\x04\n" +
 	"\x0eProblemSubject\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12(\n" +
@@ -2769,7 +2778,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x06detail\x18\x0e \x01(\tR\x06detail\x12\x16\n" +
 	"\x06worker\x18\x0f \x01(\tR\x06worker\x12\x15\n" +
 	"\x06key_id\x18\x10 \x01(\tR\x05keyId\x12#\n" +
-	"\rstops_workers\x18\x11 \x01(\bR\fstopsWorkers\"X\n" +
+	"\rstops_workers\x18\x11 \x01(\bR\fstopsWorkers\x12+\n" +
+	"\x11unknown_operation\x18\x12 \x01(\bR\x10unknownOperation\"X\n" +
 	"\fTenantCensus\x12\x16\n" +
 	"\x06active\x18\x01 \x01(\x03R\x06active\x120\n" +
 	"\x06groups\x18\x02 \x03(\v2\x18.fairlead.v1.TenantGroupR\x06groups\"\xc7\x02\n" +

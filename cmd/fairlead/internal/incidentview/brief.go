@@ -1,6 +1,11 @@
 package incidentview
 
-import pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+import (
+	"cmp"
+	"slices"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
 
 // briefLinesMax is the height of a small terminal.
 const briefLinesMax = 25
@@ -15,7 +20,7 @@ func (s Style) Brief(o *pb.GetOverviewResponse) string {
 	}
 }
 
-// extent says how many of each part a status shows. Only the first detailed conditions have their
+// extent says how many of each part a status shows. Only as many conditions as detailed have their
 // details and commands.
 type extent struct{ conditions, detailed, notes, late int }
 
@@ -24,8 +29,19 @@ func whole(o *pb.GetOverviewResponse) extent {
 	return extent{conditions: n, detailed: n, notes: len(o.GetVerdict().GetNotes()), late: lateRowsMax}
 }
 
-// shrink leaves out the least important part, or returns false if none is left. The first condition
-// always stays whole, because the operator acts on it.
+// detailedAmong returns the conditions that keep their details: the first, because the operator acts on
+// it, and then the most severe.
+func (e *extent) detailedAmong(shown []*pb.Problem) []*pb.Problem {
+	ranked := slices.Clone(shown)
+	if len(ranked) > 0 {
+		slices.SortStableFunc(ranked[1:], func(a, b *pb.Problem) int {
+			return cmp.Compare(b.GetSeverity(), a.GetSeverity())
+		})
+	}
+	return ranked[:min(e.detailed, len(ranked))]
+}
+
+// shrink leaves out the least important part, or returns false if none is left.
 func (e *extent) shrink() bool {
 	switch {
 	case e.late > 2:

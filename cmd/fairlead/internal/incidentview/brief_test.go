@@ -26,9 +26,25 @@ func TestABriefStatusFitsAndSaysWhatItOmits(t *testing.T) {
 			t.Fatalf("with %d conditions:\n%s", n+1, got)
 		}
 
-		complete := strings.Contains(got, o.Conditions[n].Summary) && strings.Contains(got, "A note.")
+		complete := strings.Contains(got, o.Conditions[n].Command+"\n") && strings.Contains(got, "A note.")
 		if complete == strings.Contains(got, "-o wide") || (n < 3 && got != style.Health(o)) {
 			t.Fatalf("with %d conditions:\n%s", n+1, got)
 		}
+	}
+}
+
+func TestABriefStatusKeepsTheCommandsOfCriticalConditions(t *testing.T) {
+	o := &pb.GetOverviewResponse{Workers: &pb.WorkerSummary{Summary: "Workers."}}
+	for n := range 10 {
+		o.Conditions = append(o.Conditions, &pb.Problem{
+			Summary: "A condition.", Detail: "A detail.", Command: fmt.Sprint("fairlead next ", n),
+			Severity: pb.Severity_SEVERITY_WARNING,
+		})
+	}
+	o.Conditions[9].Severity = pb.Severity_SEVERITY_CRITICAL
+
+	got := Style{Width: 80}.Brief(o)
+	if !strings.Contains(got, "next 9\n") || !strings.Contains(got, "-o wide") {
+		t.Error(got)
 	}
 }

@@ -38,8 +38,10 @@ func (p *page) addHealth(o *pb.GetOverviewResponse, shown extent) {
 		p.say(plain, v.GetHeadline()+" "+v.GetLead())
 	}
 
-	for i, x := range conditions.GetProblems()[:shown.conditions] {
-		if i >= shown.detailed {
+	listed := conditions.GetProblems()[:shown.conditions]
+	detailed := shown.detailedAmong(listed)
+	for _, x := range listed {
+		if !slices.Contains(detailed, x) {
 			p.addSummary(x, o.GetTime())
 			continue
 		}
@@ -59,6 +61,8 @@ func (p *page) addHealth(o *pb.GetOverviewResponse, shown extent) {
 	if n := len(conditions.GetProblems()) - shown.conditions + len(v.GetNotes()) - shown.notes; n > 0 {
 		p.say(plain, "For "+display.Count(n, "more condition or note", "more conditions and notes")+
 			", add -o wide.")
+	} else if len(detailed) < len(listed) {
+		p.say(plain, "For the details of every condition, add -o wide.")
 	}
 }
 

@@ -294,7 +294,7 @@ func (e *explanation) print(s *cli.Session) error {
 
 	var rest output.Fields
 	if e.Omitted > 0 {
-		rest.Linef("Not shown", "%d more; see %s", e.Omitted, s.Suggest("status"))
+		rest.Linef("Not shown", "%d more; see %s", e.Omitted, s.Suggest("status -o wide"))
 	}
 
 	if e.Findings == nil {

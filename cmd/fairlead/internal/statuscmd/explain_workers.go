@@ -33,7 +33,10 @@ func (e *explainer) noteWorkersKey(ctx context.Context) {
 	}
 
 	for i := range e.Findings {
-		if f := &e.Findings[i]; lacksWorkers(*f) {
+		f := &e.Findings[i]
+		mayBeTypo := cause.Named(f.Reason) == cause.UnknownOperation &&
+			key.GetSeverity() != problem.Critical
+		if lacksWorkers(*f) && !mayBeTypo {
 			f.Evidence = slices.Insert(f.Evidence, 0, key.GetSummary())
 			f.Next, f.Command = key.GetDetail(), key.GetCommand()
 		}

@@ -40,6 +40,7 @@ type published struct {
 	superseded chan struct{}
 
 	journal journal
+	changes recentChanges
 	// placementVersion counts the changes that affect placement, except for new tenants that have
 	// no cell yet. planIndex is the index of the last entry that a placement plan depends on.
 	placementVersion, planIndex uint64
@@ -121,7 +122,7 @@ func (m *Machine) Apply(index uint64, data []byte) any {
 	last := m.latest.Load()
 	next := &published{
 		journal: last.journal, placementVersion: last.placementVersion, planIndex: last.planIndex,
-		urgentIndex: last.urgentIndex,
+		urgentIndex: last.urgentIndex, changes: last.changes,
 	}
 	c, err := command.Decode(data)
 	if unknown, ok := errors.AsType[*command.UnknownError](err); ok && unknown.Ignore {
@@ -137,6 +138,7 @@ func (m *Machine) Apply(index uint64, data []byte) any {
 	r := m.state.Apply(index, c)
 	if r.Refused == nil && !r.Repeated {
 		next.record(index, c, r)
+		next.changes.note(c, last.view, m.state.View())
 	}
 
 	m.publish(next)

@@ -47,5 +47,7 @@ func (s *Service) ListProblems(
 				errors.New("the control plane does not respond: "+p.GetDetail()))
 		}
 	}
-	return summary.Problems(time.Now(), cells, control, req, size), nil
+
+	part := &pb.Health{Problems: control.GetProblems()}
+	return summary.Problems(time.Now(), cells, part, req, size), nil
 }

@@ -17,7 +17,7 @@ import (
 const descriptionWidth = 40
 
 func describeRejections(p *pb.Problem, k state.Key, r *rejections) {
-	p.Summary = fmt.Sprintf("API key %s %s; %s rejected.", nameOf(k), r.text(),
+	p.Summary = fmt.Sprintf("API key %s %s; %s rejected.", NameOf(k), r.text(),
 		display.Count(r.calls, "call was", "calls were"))
 
 	p.Detail = fmt.Sprintf("Create a new API key, and deploy it in place of %s.", k.ID)
@@ -33,7 +33,7 @@ func describeRejections(p *pb.Problem, k state.Key, r *rejections) {
 }
 
 func describeExpiry(p *pb.Problem, now cell.Instant, k state.Key, used cell.Instant) {
-	p.Summary = fmt.Sprintf("API key %s expires in %s.", nameOf(k),
+	p.Summary = fmt.Sprintf("API key %s expires in %s.", NameOf(k),
 		display.Duration(k.Expires.Sub(now)))
 
 	use := "No use of it is recorded."
@@ -67,8 +67,8 @@ func (r *rejections) needed() (scopes []cell.Permission) {
 	return scopes
 }
 
-// nameOf returns a key's description, which people remember, or else its id.
-func nameOf(k state.Key) string {
+// NameOf returns a key's description, which people remember, or else its id.
+func NameOf(k state.Key) string {
 	switch name := display.Cut(k.Description, descriptionWidth); {
 	case name == "":
 		return string(k.ID)

@@ -98,19 +98,22 @@ func listedEvents(now time.Time, all []*pb.WorkerEvent) []*pb.WorkerEvent {
 
 // byChange yields the events of each kind, after a text such as "w2 fell silent".
 func byChange(events []*pb.WorkerEvent) iter.Seq2[string, []*pb.WorkerEvent] {
-	verbs := map[health.Change]string{
-		health.Joined: "joined", health.Left: "disconnected", health.Silent: "fell silent",
-	}
 	return func(yield func(string, []*pb.WorkerEvent) bool) {
 		for _, change := range []health.Change{health.Silent, health.Left, health.Joined} {
 			same := slices.DeleteFunc(slices.Clone(events), func(e *pb.WorkerEvent) bool {
 				return health.Change(e.Change) != change
 			})
-			if len(same) > 0 && !yield(namesText(same)+" "+verbs[change], same) {
+			if len(same) > 0 && !yield(namesText(same)+" "+workerVerb(change), same) {
 				return
 			}
 		}
 	}
+}
+
+func workerVerb(change health.Change) string {
+	return map[health.Change]string{
+		health.Joined: "joined", health.Left: "disconnected", health.Silent: "fell silent",
+	}[change]
 }
 
 // namesText names the workers of some events, as in "w2 and 3 others". A restarted one counts once.

@@ -385,7 +385,10 @@ type Problem struct {
 	// In a condition, a sentence that says when its command helps. It may be empty.
 	Advice string `protobuf:"bytes,16,opt,name=advice,proto3" json:"advice,omitempty"`
 	// In a condition, its late jobs and the thing that they wait for. Unset if none is late now.
-	Obstacle      *Obstacle `protobuf:"bytes,17,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	Obstacle *Obstacle `protobuf:"bytes,17,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// In a condition, the latest changes to the things that it names, as sentences. A change need not
+	// have caused the condition.
+	Changes       []string `protobuf:"bytes,18,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -539,6 +542,94 @@ func (x *Problem) GetObstacle() *Obstacle {
 	return nil
 }
 
+func (x *Problem) GetChanges() []string {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// RecentChange is a change of the last 15 minutes. Only operators see it.
+type RecentChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// budget, setting, pause, key, move, leader or worker.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The affected tenant. Empty if the change can affect several.
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The budget, setting, paused operation, API key's id, migration, cell or worker.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// Who changed what, as a clause of plain text. It may change between releases.
+	Text          string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecentChange) Reset() {
+	*x = RecentChange{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecentChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecentChange) ProtoMessage() {}
+
+func (x *RecentChange) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecentChange.ProtoReflect.Descriptor instead.
+func (*RecentChange) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RecentChange) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *RecentChange) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RecentChange) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *RecentChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RecentChange) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Obstacle is the thing that late jobs wait for at this moment, whatever delayed them before. If the
 // late jobs of one lane wait for several things, their division is an estimate.
 type Obstacle struct {
@@ -568,7 +659,7 @@ type Obstacle struct {
 
 func (x *Obstacle) Reset() {
 	*x = Obstacle{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +671,7 @@ func (x *Obstacle) String() string {
 func (*Obstacle) ProtoMessage() {}
 
 func (x *Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[2]
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +684,7 @@ func (x *Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
 func (*Obstacle) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Obstacle) GetReason() string {
@@ -696,7 +787,7 @@ type ProblemSubject struct {
 
 func (x *ProblemSubject) Reset() {
 	*x = ProblemSubject{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -708,7 +799,7 @@ func (x *ProblemSubject) String() string {
 func (*ProblemSubject) ProtoMessage() {}
 
 func (x *ProblemSubject) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -721,7 +812,7 @@ func (x *ProblemSubject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProblemSubject.ProtoReflect.Descriptor instead.
 func (*ProblemSubject) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ProblemSubject) GetCell() string {
@@ -862,7 +953,7 @@ type TenantCensus struct {
 
 func (x *TenantCensus) Reset() {
 	*x = TenantCensus{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +965,7 @@ func (x *TenantCensus) String() string {
 func (*TenantCensus) ProtoMessage() {}
 
 func (x *TenantCensus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +978,7 @@ func (x *TenantCensus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantCensus.ProtoReflect.Descriptor instead.
 func (*TenantCensus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TenantCensus) GetActive() int64 {
@@ -928,7 +1019,7 @@ type TenantGroup struct {
 
 func (x *TenantGroup) Reset() {
 	*x = TenantGroup{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1031,7 @@ func (x *TenantGroup) String() string {
 func (*TenantGroup) ProtoMessage() {}
 
 func (x *TenantGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1044,7 @@ func (x *TenantGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantGroup.ProtoReflect.Descriptor instead.
 func (*TenantGroup) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TenantGroup) GetRejected() bool {
@@ -1034,7 +1125,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1137,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1150,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Changes) GetRows() []*Change {
@@ -1104,7 +1195,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1116,7 +1207,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1129,7 +1220,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Change) GetKind() string {
@@ -1209,7 +1300,7 @@ type ChangeFigures struct {
 
 func (x *ChangeFigures) Reset() {
 	*x = ChangeFigures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1312,7 @@ func (x *ChangeFigures) String() string {
 func (*ChangeFigures) ProtoMessage() {}
 
 func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1325,7 @@ func (x *ChangeFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeFigures.ProtoReflect.Descriptor instead.
 func (*ChangeFigures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ChangeFigures) GetSlots() float64 {
@@ -1298,7 +1389,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1310,7 +1401,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1323,7 +1414,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListProblemsRequest) GetKind() ProblemKind {
@@ -1378,7 +1469,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1481,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1494,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -1436,7 +1527,7 @@ type GetTenantHealthRequest struct {
 
 func (x *GetTenantHealthRequest) Reset() {
 	*x = GetTenantHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1539,7 @@ func (x *GetTenantHealthRequest) String() string {
 func (*GetTenantHealthRequest) ProtoMessage() {}
 
 func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1552,7 @@ func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 // GetTenantHealthResponse is the response of MeasureService.GetTenantHealth.
@@ -1475,7 +1566,7 @@ type GetTenantHealthResponse struct {
 
 func (x *GetTenantHealthResponse) Reset() {
 	*x = GetTenantHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1578,7 @@ func (x *GetTenantHealthResponse) String() string {
 func (*GetTenantHealthResponse) ProtoMessage() {}
 
 func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1591,7 @@ func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetTenantHealthResponse) GetTenant() string {
@@ -1526,7 +1617,7 @@ type GetClusterHealthRequest struct {
 
 func (x *GetClusterHealthRequest) Reset() {
 	*x = GetClusterHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1629,7 @@ func (x *GetClusterHealthRequest) String() string {
 func (*GetClusterHealthRequest) ProtoMessage() {}
 
 func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,21 +1642,23 @@ func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 // GetClusterHealthResponse is the response of ClusterService.GetClusterHealth.
 type GetClusterHealthResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One problem for each affected object, without a summary or command.
-	Problems      []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The changes that the control plane remembers, oldest first.
+	RecentChanges []*RecentChange `protobuf:"bytes,2,rep,name=recent_changes,json=recentChanges,proto3" json:"recent_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterHealthResponse) Reset() {
 	*x = GetClusterHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1670,7 @@ func (x *GetClusterHealthResponse) String() string {
 func (*GetClusterHealthResponse) ProtoMessage() {}
 
 func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,12 +1683,19 @@ func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetClusterHealthResponse) GetProblems() []*Problem {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *GetClusterHealthResponse) GetRecentChanges() []*RecentChange {
+	if x != nil {
+		return x.RecentChanges
 	}
 	return nil
 }
@@ -1618,7 +1718,7 @@ type ReportOutboxRequest struct {
 
 func (x *ReportOutboxRequest) Reset() {
 	*x = ReportOutboxRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1730,7 @@ func (x *ReportOutboxRequest) String() string {
 func (*ReportOutboxRequest) ProtoMessage() {}
 
 func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1743,7 @@ func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxRequest.ProtoReflect.Descriptor instead.
 func (*ReportOutboxRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportOutboxRequest) GetName() string {
@@ -1690,7 +1790,7 @@ type ReportOutboxResponse struct {
 
 func (x *ReportOutboxResponse) Reset() {
 	*x = ReportOutboxResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1802,7 @@ func (x *ReportOutboxResponse) String() string {
 func (*ReportOutboxResponse) ProtoMessage() {}
 
 func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1815,7 @@ func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxResponse.ProtoReflect.Descriptor instead.
 func (*ReportOutboxResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 // GetSeriesRequest is the request for IncidentService.GetSeries.
@@ -1733,7 +1833,7 @@ type GetSeriesRequest struct {
 
 func (x *GetSeriesRequest) Reset() {
 	*x = GetSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1845,7 @@ func (x *GetSeriesRequest) String() string {
 func (*GetSeriesRequest) ProtoMessage() {}
 
 func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1858,7 @@ func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1798,7 +1898,7 @@ type GetSeriesResponse struct {
 
 func (x *GetSeriesResponse) Reset() {
 	*x = GetSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +1910,7 @@ func (x *GetSeriesResponse) String() string {
 func (*GetSeriesResponse) ProtoMessage() {}
 
 func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +1923,7 @@ func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetSeriesResponse) GetStep() *durationpb.Duration {
@@ -1881,7 +1981,7 @@ type SeriesPoint struct {
 
 func (x *SeriesPoint) Reset() {
 	*x = SeriesPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +1993,7 @@ func (x *SeriesPoint) String() string {
 func (*SeriesPoint) ProtoMessage() {}
 
 func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +2006,7 @@ func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPoint.ProtoReflect.Descriptor instead.
 func (*SeriesPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SeriesPoint) GetStartTime() *timestamppb.Timestamp {
@@ -1993,7 +2093,7 @@ type SlotSeries struct {
 
 func (x *SlotSeries) Reset() {
 	*x = SlotSeries{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2105,7 @@ func (x *SlotSeries) String() string {
 func (*SlotSeries) ProtoMessage() {}
 
 func (x *SlotSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2118,7 @@ func (x *SlotSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSeries.ProtoReflect.Descriptor instead.
 func (*SlotSeries) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SlotSeries) GetStep() *durationpb.Duration {
@@ -2063,7 +2163,7 @@ type SlotPoint struct {
 
 func (x *SlotPoint) Reset() {
 	*x = SlotPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2175,7 @@ func (x *SlotPoint) String() string {
 func (*SlotPoint) ProtoMessage() {}
 
 func (x *SlotPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[21]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2188,7 @@ func (x *SlotPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotPoint.ProtoReflect.Descriptor instead.
 func (*SlotPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SlotPoint) GetStartTime() *timestamppb.Timestamp {
@@ -2172,7 +2272,7 @@ type WorstWait struct {
 
 func (x *WorstWait) Reset() {
 	*x = WorstWait{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2284,7 @@ func (x *WorstWait) String() string {
 func (*WorstWait) ProtoMessage() {}
 
 func (x *WorstWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[22]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2297,7 @@ func (x *WorstWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorstWait.ProtoReflect.Descriptor instead.
 func (*WorstWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WorstWait) GetWait() *durationpb.Duration {
@@ -2226,7 +2326,7 @@ type GetCellSeriesRequest struct {
 
 func (x *GetCellSeriesRequest) Reset() {
 	*x = GetCellSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2338,7 @@ func (x *GetCellSeriesRequest) String() string {
 func (*GetCellSeriesRequest) ProtoMessage() {}
 
 func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[23]
+	mi := &file_fairlead_v1_health_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2351,7 @@ func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
@@ -2281,7 +2381,7 @@ type GetCellSeriesResponse struct {
 
 func (x *GetCellSeriesResponse) Reset() {
 	*x = GetCellSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2393,7 @@ func (x *GetCellSeriesResponse) String() string {
 func (*GetCellSeriesResponse) ProtoMessage() {}
 
 func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[24]
+	mi := &file_fairlead_v1_health_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2406,7 @@ func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetCellSeriesResponse) GetPoints() []*SeriesPoint {
@@ -2336,7 +2436,7 @@ type ListPlanMeasuresRequest struct {
 
 func (x *ListPlanMeasuresRequest) Reset() {
 	*x = ListPlanMeasuresRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2448,7 @@ func (x *ListPlanMeasuresRequest) String() string {
 func (*ListPlanMeasuresRequest) ProtoMessage() {}
 
 func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[25]
+	mi := &file_fairlead_v1_health_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2461,7 @@ func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListPlanMeasuresRequest) GetWindow() *durationpb.Duration {
@@ -2396,7 +2496,7 @@ type ListPlanMeasuresResponse struct {
 
 func (x *ListPlanMeasuresResponse) Reset() {
 	*x = ListPlanMeasuresResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2408,7 +2508,7 @@ func (x *ListPlanMeasuresResponse) String() string {
 func (*ListPlanMeasuresResponse) ProtoMessage() {}
 
 func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[26]
+	mi := &file_fairlead_v1_health_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2421,7 +2521,7 @@ func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListPlanMeasuresResponse) GetPlans() []*PlanMeasures {
@@ -2487,7 +2587,7 @@ type PlanMeasures struct {
 
 func (x *PlanMeasures) Reset() {
 	*x = PlanMeasures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[27]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2599,7 @@ func (x *PlanMeasures) String() string {
 func (*PlanMeasures) ProtoMessage() {}
 
 func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[27]
+	mi := &file_fairlead_v1_health_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2612,7 @@ func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanMeasures.ProtoReflect.Descriptor instead.
 func (*PlanMeasures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PlanMeasures) GetPlan() string {
@@ -2624,7 +2724,7 @@ type GetCellPlansRequest struct {
 
 func (x *GetCellPlansRequest) Reset() {
 	*x = GetCellPlansRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[28]
+	mi := &file_fairlead_v1_health_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2736,7 @@ func (x *GetCellPlansRequest) String() string {
 func (*GetCellPlansRequest) ProtoMessage() {}
 
 func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[28]
+	mi := &file_fairlead_v1_health_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2749,7 @@ func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansRequest.ProtoReflect.Descriptor instead.
 func (*GetCellPlansRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetCellPlansRequest) GetWindow() *durationpb.Duration {
@@ -2672,7 +2772,7 @@ type GetCellPlansResponse struct {
 
 func (x *GetCellPlansResponse) Reset() {
 	*x = GetCellPlansResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[29]
+	mi := &file_fairlead_v1_health_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2784,7 @@ func (x *GetCellPlansResponse) String() string {
 func (*GetCellPlansResponse) ProtoMessage() {}
 
 func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[29]
+	mi := &file_fairlead_v1_health_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2797,7 @@ func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansResponse.ProtoReflect.Descriptor instead.
 func (*GetCellPlansResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetCellPlansResponse) GetPlans() []*PlanMeasures {
@@ -2728,7 +2828,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x18fairlead/v1/health.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"T\n" +
 	"\x06Health\x120\n" +
 	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xdc\x04\n" +
+	"\aomitted\x18\x02 \x01(\x03R\aomitted\"\xf6\x04\n" +
 	"\aProblem\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\x04kind\x121\n" +
 	"\bseverity\x18\x02 \x01(\x0e2\x15.fairlead.v1.SeverityR\bseverity\x12\x18\n" +
@@ -2748,7 +2848,14 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bisolated\x18\x0e \x01(\bR\bisolated\x127\n" +
 	"\tlast_time\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x16\n" +
 	"\x06advice\x18\x10 \x01(\tR\x06advice\x121\n" +
-	"\bobstacle\x18\x11 \x01(\v2\x15.fairlead.v1.ObstacleR\bobstacle\"\xa0\x02\n" +
+	"\bobstacle\x18\x11 \x01(\v2\x15.fairlead.v1.ObstacleR\bobstacle\x12\x18\n" +
+	"\achanges\x18\x12 \x03(\tR\achanges\"\x92\x01\n" +
+	"\fRecentChange\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\"\xa0\x02\n" +
 	"\bObstacle\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -2837,9 +2944,10 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x17GetTenantHealthResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12+\n" +
 	"\x06health\x18\x02 \x01(\v2\x13.fairlead.v1.HealthR\x06health\"\x19\n" +
-	"\x17GetClusterHealthRequest\"L\n" +
+	"\x17GetClusterHealthRequest\"\x8e\x01\n" +
 	"\x18GetClusterHealthResponse\x120\n" +
-	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\"\xc1\x01\n" +
+	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12@\n" +
+	"\x0erecent_changes\x18\x02 \x03(\v2\x19.fairlead.v1.RecentChangeR\rrecentChanges\"\xc1\x01\n" +
 	"\x13ReportOutboxRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2997,105 +3105,108 @@ func file_fairlead_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_fairlead_v1_health_proto_goTypes = []any{
 	(Severity)(0),                    // 0: fairlead.v1.Severity
 	(ProblemKind)(0),                 // 1: fairlead.v1.ProblemKind
 	(*Health)(nil),                   // 2: fairlead.v1.Health
 	(*Problem)(nil),                  // 3: fairlead.v1.Problem
-	(*Obstacle)(nil),                 // 4: fairlead.v1.Obstacle
-	(*ProblemSubject)(nil),           // 5: fairlead.v1.ProblemSubject
-	(*TenantCensus)(nil),             // 6: fairlead.v1.TenantCensus
-	(*TenantGroup)(nil),              // 7: fairlead.v1.TenantGroup
-	(*Changes)(nil),                  // 8: fairlead.v1.Changes
-	(*Change)(nil),                   // 9: fairlead.v1.Change
-	(*ChangeFigures)(nil),            // 10: fairlead.v1.ChangeFigures
-	(*ListProblemsRequest)(nil),      // 11: fairlead.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),     // 12: fairlead.v1.ListProblemsResponse
-	(*GetTenantHealthRequest)(nil),   // 13: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),  // 14: fairlead.v1.GetTenantHealthResponse
-	(*GetClusterHealthRequest)(nil),  // 15: fairlead.v1.GetClusterHealthRequest
-	(*GetClusterHealthResponse)(nil), // 16: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxRequest)(nil),      // 17: fairlead.v1.ReportOutboxRequest
-	(*ReportOutboxResponse)(nil),     // 18: fairlead.v1.ReportOutboxResponse
-	(*GetSeriesRequest)(nil),         // 19: fairlead.v1.GetSeriesRequest
-	(*GetSeriesResponse)(nil),        // 20: fairlead.v1.GetSeriesResponse
-	(*SeriesPoint)(nil),              // 21: fairlead.v1.SeriesPoint
-	(*SlotSeries)(nil),               // 22: fairlead.v1.SlotSeries
-	(*SlotPoint)(nil),                // 23: fairlead.v1.SlotPoint
-	(*WorstWait)(nil),                // 24: fairlead.v1.WorstWait
-	(*GetCellSeriesRequest)(nil),     // 25: fairlead.v1.GetCellSeriesRequest
-	(*GetCellSeriesResponse)(nil),    // 26: fairlead.v1.GetCellSeriesResponse
-	(*ListPlanMeasuresRequest)(nil),  // 27: fairlead.v1.ListPlanMeasuresRequest
-	(*ListPlanMeasuresResponse)(nil), // 28: fairlead.v1.ListPlanMeasuresResponse
-	(*PlanMeasures)(nil),             // 29: fairlead.v1.PlanMeasures
-	(*GetCellPlansRequest)(nil),      // 30: fairlead.v1.GetCellPlansRequest
-	(*GetCellPlansResponse)(nil),     // 31: fairlead.v1.GetCellPlansResponse
-	nil,                              // 32: fairlead.v1.Changes.OmittedEntry
-	nil,                              // 33: fairlead.v1.SlotPoint.TenantsEntry
-	nil,                              // 34: fairlead.v1.PlanMeasures.WaitsEntry
-	(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 36: google.protobuf.Duration
-	(Class)(0),                       // 37: fairlead.v1.Class
+	(*RecentChange)(nil),             // 4: fairlead.v1.RecentChange
+	(*Obstacle)(nil),                 // 5: fairlead.v1.Obstacle
+	(*ProblemSubject)(nil),           // 6: fairlead.v1.ProblemSubject
+	(*TenantCensus)(nil),             // 7: fairlead.v1.TenantCensus
+	(*TenantGroup)(nil),              // 8: fairlead.v1.TenantGroup
+	(*Changes)(nil),                  // 9: fairlead.v1.Changes
+	(*Change)(nil),                   // 10: fairlead.v1.Change
+	(*ChangeFigures)(nil),            // 11: fairlead.v1.ChangeFigures
+	(*ListProblemsRequest)(nil),      // 12: fairlead.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),     // 13: fairlead.v1.ListProblemsResponse
+	(*GetTenantHealthRequest)(nil),   // 14: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),  // 15: fairlead.v1.GetTenantHealthResponse
+	(*GetClusterHealthRequest)(nil),  // 16: fairlead.v1.GetClusterHealthRequest
+	(*GetClusterHealthResponse)(nil), // 17: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxRequest)(nil),      // 18: fairlead.v1.ReportOutboxRequest
+	(*ReportOutboxResponse)(nil),     // 19: fairlead.v1.ReportOutboxResponse
+	(*GetSeriesRequest)(nil),         // 20: fairlead.v1.GetSeriesRequest
+	(*GetSeriesResponse)(nil),        // 21: fairlead.v1.GetSeriesResponse
+	(*SeriesPoint)(nil),              // 22: fairlead.v1.SeriesPoint
+	(*SlotSeries)(nil),               // 23: fairlead.v1.SlotSeries
+	(*SlotPoint)(nil),                // 24: fairlead.v1.SlotPoint
+	(*WorstWait)(nil),                // 25: fairlead.v1.WorstWait
+	(*GetCellSeriesRequest)(nil),     // 26: fairlead.v1.GetCellSeriesRequest
+	(*GetCellSeriesResponse)(nil),    // 27: fairlead.v1.GetCellSeriesResponse
+	(*ListPlanMeasuresRequest)(nil),  // 28: fairlead.v1.ListPlanMeasuresRequest
+	(*ListPlanMeasuresResponse)(nil), // 29: fairlead.v1.ListPlanMeasuresResponse
+	(*PlanMeasures)(nil),             // 30: fairlead.v1.PlanMeasures
+	(*GetCellPlansRequest)(nil),      // 31: fairlead.v1.GetCellPlansRequest
+	(*GetCellPlansResponse)(nil),     // 32: fairlead.v1.GetCellPlansResponse
+	nil,                              // 33: fairlead.v1.Changes.OmittedEntry
+	nil,                              // 34: fairlead.v1.SlotPoint.TenantsEntry
+	nil,                              // 35: fairlead.v1.PlanMeasures.WaitsEntry
+	(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),      // 37: google.protobuf.Duration
+	(Class)(0),                       // 38: fairlead.v1.Class
 }
 var file_fairlead_v1_health_proto_depIdxs = []int32{
 	3,  // 0: fairlead.v1.Health.problems:type_name -> fairlead.v1.Problem
 	1,  // 1: fairlead.v1.Problem.kind:type_name -> fairlead.v1.ProblemKind
 	0,  // 2: fairlead.v1.Problem.severity:type_name -> fairlead.v1.Severity
-	35, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
-	5,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
-	35, // 5: fairlead.v1.Problem.last_time:type_name -> google.protobuf.Timestamp
-	4,  // 6: fairlead.v1.Problem.obstacle:type_name -> fairlead.v1.Obstacle
-	36, // 7: fairlead.v1.Obstacle.wait_longest:type_name -> google.protobuf.Duration
-	5,  // 8: fairlead.v1.Obstacle.kept_for:type_name -> fairlead.v1.ProblemSubject
-	37, // 9: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
-	7,  // 10: fairlead.v1.TenantCensus.groups:type_name -> fairlead.v1.TenantGroup
-	5,  // 11: fairlead.v1.TenantGroup.examples:type_name -> fairlead.v1.ProblemSubject
-	35, // 12: fairlead.v1.TenantGroup.start_time:type_name -> google.protobuf.Timestamp
-	9,  // 13: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
-	32, // 14: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
-	10, // 15: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
-	10, // 16: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
-	36, // 17: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
-	1,  // 18: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
-	3,  // 19: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
-	2,  // 20: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
-	3,  // 21: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
-	36, // 22: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
-	36, // 23: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
-	36, // 24: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	36, // 25: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
-	21, // 26: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	22, // 27: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	35, // 28: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
-	36, // 29: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
-	23, // 30: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
-	35, // 31: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
-	33, // 32: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
-	36, // 33: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
-	24, // 34: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
-	24, // 35: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
-	36, // 36: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
-	36, // 37: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
-	36, // 38: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
-	36, // 39: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
-	21, // 40: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	22, // 41: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
-	36, // 42: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
-	29, // 43: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	35, // 44: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
-	36, // 45: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
-	36, // 46: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
-	36, // 47: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
-	34, // 48: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
-	36, // 49: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
-	29, // 50: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	35, // 51: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	36, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
+	6,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
+	36, // 5: fairlead.v1.Problem.last_time:type_name -> google.protobuf.Timestamp
+	5,  // 6: fairlead.v1.Problem.obstacle:type_name -> fairlead.v1.Obstacle
+	36, // 7: fairlead.v1.RecentChange.time:type_name -> google.protobuf.Timestamp
+	37, // 8: fairlead.v1.Obstacle.wait_longest:type_name -> google.protobuf.Duration
+	6,  // 9: fairlead.v1.Obstacle.kept_for:type_name -> fairlead.v1.ProblemSubject
+	38, // 10: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
+	8,  // 11: fairlead.v1.TenantCensus.groups:type_name -> fairlead.v1.TenantGroup
+	6,  // 12: fairlead.v1.TenantGroup.examples:type_name -> fairlead.v1.ProblemSubject
+	36, // 13: fairlead.v1.TenantGroup.start_time:type_name -> google.protobuf.Timestamp
+	10, // 14: fairlead.v1.Changes.rows:type_name -> fairlead.v1.Change
+	33, // 15: fairlead.v1.Changes.omitted:type_name -> fairlead.v1.Changes.OmittedEntry
+	11, // 16: fairlead.v1.Change.now:type_name -> fairlead.v1.ChangeFigures
+	11, // 17: fairlead.v1.Change.usual:type_name -> fairlead.v1.ChangeFigures
+	37, // 18: fairlead.v1.ChangeFigures.run_time:type_name -> google.protobuf.Duration
+	1,  // 19: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
+	3,  // 20: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
+	2,  // 21: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
+	3,  // 22: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
+	4,  // 23: fairlead.v1.GetClusterHealthResponse.recent_changes:type_name -> fairlead.v1.RecentChange
+	37, // 24: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
+	37, // 25: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
+	37, // 26: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	37, // 27: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
+	22, // 28: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	23, // 29: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	36, // 30: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
+	37, // 31: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
+	24, // 32: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
+	36, // 33: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
+	34, // 34: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
+	37, // 35: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
+	25, // 36: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
+	25, // 37: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
+	37, // 38: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
+	37, // 39: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
+	37, // 40: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
+	37, // 41: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	22, // 42: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	23, // 43: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	37, // 44: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
+	30, // 45: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	36, // 46: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
+	37, // 47: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
+	37, // 48: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
+	37, // 49: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
+	35, // 50: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
+	37, // 51: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
+	30, // 52: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	36, // 53: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_health_proto_init() }
@@ -3104,14 +3215,14 @@ func file_fairlead_v1_health_proto_init() {
 		return
 	}
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_health_proto_msgTypes[8].OneofWrappers = []any{}
+	file_fairlead_v1_health_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_health_proto_rawDesc), len(file_fairlead_v1_health_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -294,7 +294,9 @@ type GetOverviewResponse struct {
 	// The connected workers.
 	Workers *WorkerSummary `protobuf:"bytes,202,opt,name=workers,proto3" json:"workers,omitempty"`
 	// Up to ten lanes with late jobs, those of an incident first, and then the largest other backlogs.
-	Backlogs      []*Party `protobuf:"bytes,203,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
+	Backlogs []*Party `protobuf:"bytes,203,rep,name=backlogs,proto3" json:"backlogs,omitempty"`
+	// The changes of the last 15 minutes, latest first, with up to five of each kind.
+	RecentChanges []*RecentChange `protobuf:"bytes,204,rep,name=recent_changes,json=recentChanges,proto3" json:"recent_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -437,6 +439,13 @@ func (x *GetOverviewResponse) GetWorkers() *WorkerSummary {
 func (x *GetOverviewResponse) GetBacklogs() []*Party {
 	if x != nil {
 		return x.Backlogs
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetRecentChanges() []*RecentChange {
+	if x != nil {
+		return x.RecentChanges
 	}
 	return nil
 }
@@ -2724,7 +2733,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"]\n" +
 	"\x12GetOverviewRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x123\n" +
-	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xa8\x06\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xeb\x06\n" +
 	"\x13GetOverviewResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
 	"\averdict\x18\x02 \x01(\v2\x14.fairlead.v1.VerdictR\averdict\x123\n" +
@@ -2743,7 +2752,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"conditions\x12.\n" +
 	"\x12conditions_omitted\x18\xc9\x01 \x01(\x03R\x11conditionsOmitted\x125\n" +
 	"\aworkers\x18\xca\x01 \x01(\v2\x1a.fairlead.v1.WorkerSummaryR\aworkers\x12/\n" +
-	"\bbacklogs\x18\xcb\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\"\xf7\x01\n" +
+	"\bbacklogs\x18\xcb\x01 \x03(\v2\x12.fairlead.v1.PartyR\bbacklogs\x12A\n" +
+	"\x0erecent_changes\x18\xcc\x01 \x03(\v2\x19.fairlead.v1.RecentChangeR\rrecentChanges\"\xf7\x01\n" +
 	"\rWorkerSummary\x12\x1c\n" +
 	"\tconnected\x18\x01 \x01(\x03R\tconnected\x12\x14\n" +
 	"\x05slots\x18\x02 \x01(\x03R\x05slots\x12\x12\n" +
@@ -3045,21 +3055,22 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*Changes)(nil),                  // 29: fairlead.v1.Changes
 	(*TenantCensus)(nil),             // 30: fairlead.v1.TenantCensus
 	(*Problem)(nil),                  // 31: fairlead.v1.Problem
-	(ProblemKind)(0),                 // 32: fairlead.v1.ProblemKind
-	(*durationpb.Duration)(nil),      // 33: google.protobuf.Duration
-	(Class)(0),                       // 34: fairlead.v1.Class
-	(*DelayAccount)(nil),             // 35: fairlead.v1.DelayAccount
-	(*UpdateTenantRequest)(nil),      // 36: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 37: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 38: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 39: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 40: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 41: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 42: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 43: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 44: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 45: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 46: fairlead.v1.GetCellPlansResponse
+	(*RecentChange)(nil),             // 32: fairlead.v1.RecentChange
+	(ProblemKind)(0),                 // 33: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 34: google.protobuf.Duration
+	(Class)(0),                       // 35: fairlead.v1.Class
+	(*DelayAccount)(nil),             // 36: fairlead.v1.DelayAccount
+	(*UpdateTenantRequest)(nil),      // 37: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 38: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 39: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 40: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 41: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 42: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 43: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 44: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 45: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 46: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 47: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	8,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
@@ -3078,98 +3089,99 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	31, // 13: fairlead.v1.GetOverviewResponse.conditions:type_name -> fairlead.v1.Problem
 	5,  // 14: fairlead.v1.GetOverviewResponse.workers:type_name -> fairlead.v1.WorkerSummary
 	13, // 15: fairlead.v1.GetOverviewResponse.backlogs:type_name -> fairlead.v1.Party
-	7,  // 16: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
-	6,  // 17: fairlead.v1.WorkerSummary.kinds:type_name -> fairlead.v1.WorkerKind
-	27, // 18: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
-	27, // 19: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
-	10, // 20: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
-	10, // 21: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
-	0,  // 22: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
-	32, // 23: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
-	33, // 24: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
-	1,  // 25: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	34, // 26: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	27, // 27: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	27, // 28: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	27, // 29: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	13, // 30: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	14, // 31: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	35, // 32: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
-	27, // 33: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
-	34, // 34: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	2,  // 35: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	33, // 36: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	33, // 37: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	33, // 38: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	33, // 39: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	35, // 40: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
-	32, // 41: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	27, // 42: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	1,  // 43: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	27, // 44: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	32, // 45: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	27, // 46: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 47: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	27, // 48: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	27, // 49: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	11, // 50: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	12, // 51: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	19, // 52: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	27, // 53: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	27, // 54: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	18, // 55: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	27, // 56: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	36, // 57: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	20, // 58: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	27, // 59: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	21, // 60: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	33, // 61: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	27, // 62: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	27, // 63: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	27, // 64: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	37, // 65: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	8,  // 66: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
-	15, // 67: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	12, // 68: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	13, // 69: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	13, // 70: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	28, // 71: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	13, // 72: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
-	9,  // 73: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
-	29, // 74: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
-	30, // 75: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
-	26, // 76: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
-	31, // 77: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
-	7,  // 78: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
-	13, // 79: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
-	6,  // 80: fairlead.v1.GetSituationResponse.worker_kinds:type_name -> fairlead.v1.WorkerKind
-	27, // 81: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	27, // 82: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
-	27, // 83: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
-	13, // 84: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
-	3,  // 85: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	37, // 86: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	16, // 87: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	38, // 88: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	39, // 89: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	22, // 90: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	24, // 91: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	40, // 92: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	41, // 93: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	4,  // 94: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	42, // 95: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	17, // 96: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	43, // 97: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	44, // 98: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	23, // 99: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	25, // 100: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	45, // 101: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	46, // 102: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	94, // [94:103] is the sub-list for method output_type
-	85, // [85:94] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	32, // 16: fairlead.v1.GetOverviewResponse.recent_changes:type_name -> fairlead.v1.RecentChange
+	7,  // 17: fairlead.v1.WorkerSummary.events:type_name -> fairlead.v1.WorkerEvent
+	6,  // 18: fairlead.v1.WorkerSummary.kinds:type_name -> fairlead.v1.WorkerKind
+	27, // 19: fairlead.v1.WorkerEvent.time:type_name -> google.protobuf.Timestamp
+	27, // 20: fairlead.v1.WorkerEvent.join_time:type_name -> google.protobuf.Timestamp
+	10, // 21: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	10, // 22: fairlead.v1.TenantPage.split_rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 23: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	33, // 24: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	34, // 25: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 26: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	35, // 27: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	27, // 28: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	27, // 29: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	27, // 30: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	13, // 31: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	14, // 32: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	36, // 33: fairlead.v1.Incident.delay:type_name -> fairlead.v1.DelayAccount
+	27, // 34: fairlead.v1.Incident.last_time:type_name -> google.protobuf.Timestamp
+	35, // 35: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 36: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	34, // 37: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	34, // 38: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	34, // 39: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	34, // 40: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	36, // 41: fairlead.v1.Party.delay:type_name -> fairlead.v1.DelayAccount
+	33, // 42: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	27, // 43: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 44: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	27, // 45: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	33, // 46: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	27, // 47: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 48: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	27, // 49: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	27, // 50: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	11, // 51: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	12, // 52: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	19, // 53: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	27, // 54: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	27, // 55: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	18, // 56: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	27, // 57: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	37, // 58: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	20, // 59: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	27, // 60: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	21, // 61: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	34, // 62: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	27, // 63: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	27, // 64: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	27, // 65: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	38, // 66: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	8,  // 67: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	15, // 68: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	12, // 69: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	13, // 70: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	13, // 71: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	28, // 72: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	13, // 73: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	9,  // 74: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	29, // 75: fairlead.v1.GetSituationResponse.changes:type_name -> fairlead.v1.Changes
+	30, // 76: fairlead.v1.GetSituationResponse.census:type_name -> fairlead.v1.TenantCensus
+	26, // 77: fairlead.v1.GetSituationResponse.shared_slots:type_name -> fairlead.v1.GetSituationResponse.SharedSlotsEntry
+	31, // 78: fairlead.v1.GetSituationResponse.observations:type_name -> fairlead.v1.Problem
+	7,  // 79: fairlead.v1.GetSituationResponse.worker_events:type_name -> fairlead.v1.WorkerEvent
+	13, // 80: fairlead.v1.GetSituationResponse.backlogs:type_name -> fairlead.v1.Party
+	6,  // 81: fairlead.v1.GetSituationResponse.worker_kinds:type_name -> fairlead.v1.WorkerKind
+	27, // 82: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	27, // 83: fairlead.v1.ReadSceneRequest.from:type_name -> google.protobuf.Timestamp
+	27, // 84: fairlead.v1.ReadSceneRequest.to:type_name -> google.protobuf.Timestamp
+	13, // 85: fairlead.v1.ReadSceneResponse.late:type_name -> fairlead.v1.Party
+	3,  // 86: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	38, // 87: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	16, // 88: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	39, // 89: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	40, // 90: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	22, // 91: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	24, // 92: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	41, // 93: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	42, // 94: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 95: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	43, // 96: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	17, // 97: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	44, // 98: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	45, // 99: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	23, // 100: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	25, // 101: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	46, // 102: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	47, // 103: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	95, // [95:104] is the sub-list for method output_type
+	86, // [86:95] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

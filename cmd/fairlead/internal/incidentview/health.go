@@ -112,6 +112,9 @@ func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 func (p *page) addProblem(x *pb.Problem, now *timestamppb.Timestamp) {
 	p.addSummary(x, now)
 	p.indented("  ", plain, x.GetDetail())
+	for _, change := range x.GetChanges() {
+		p.indented("  ", plain, change)
+	}
 	p.indented("  ", plain, x.GetAdvice())
 	p.addCommand("Next", x.GetCommand())
 }

@@ -26,6 +26,8 @@ var (
 	freeField = regexp.MustCompile(`\b((?:display_name|description)=)` + quotedText)
 	// A concurrency key can contain anything, so the rest of its sentence goes too.
 	keyInSentence = regexp.MustCompile(`(for the concurrency key ).*`)
+	// A change names an API key by its description.
+	keyInChange = regexp.MustCompile(`\b(the key )(?:` + quotedText + `|\S+)`)
 )
 
 // redact removes the text that tenants and their handlers wrote from a response, because a bundle
@@ -47,6 +49,11 @@ func redactFields(message proto.Message) {
 		m.Message = patternOf(m.Message)
 	case *pb.Problem:
 		m.Summary, m.Detail = withoutKey(m.Summary), patternOf(withoutKey(m.Detail))
+		for i, change := range m.Changes {
+			m.Changes[i] = keyInChange.ReplaceAllString(change, "${1}"+hiddenText)
+		}
+	case *pb.RecentChange:
+		m.Text = keyInChange.ReplaceAllString(m.Text, "${1}"+hiddenText)
 	case *pb.ProblemSubject:
 		m.Detail = patternOf(m.Detail)
 	case *pb.Verdict: // it repeats the problems

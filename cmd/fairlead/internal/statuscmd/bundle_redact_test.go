@@ -52,6 +52,10 @@ func TestBundleHasNoTenantText(t *testing.T) {
 		resp proto.Message
 		kept string
 	}{
+		"a change": {&pb.GetOverviewResponse{
+			RecentChanges: []*pb.RecentChange{{Text: `the key hush revoked the key "a hush"`}},
+			Conditions:    []*pb.Problem{{Changes: []string{"At 12:00, the key hush lifted the hold."}}},
+		}, "the key <text> revoked the key <text>"},
 		"a frequent error": {&pb.GetStatusResponse{Failures: []*pb.FailureCount{
 			{Error: declined, Pattern: cell.FailurePattern(declined)},
 		}}, "card <n> of <email> declined"},

@@ -252,6 +252,7 @@ func (e *explanation) addProblem(p *pb.Problem) {
 	if p.GetKind() == problem.LateJobs || p.GetKind() == problem.OperationHangs {
 		summary = strings.TrimSpace(summary + " " + p.GetDetail())
 	}
+	summary = strings.Join(append([]string{summary}, p.GetChanges()...), " ")
 
 	if len(e.Problems) < problemsMax {
 		e.Problems = append(e.Problems, problemLine{

@@ -69,6 +69,7 @@ type chart struct {
 	Times         []label
 	Targets       []label // horizontal lines
 	Moment        *label  // a vertical line
+	Changes       []label // dashed vertical lines
 	Key           []part
 	Note          string
 	Head          []string
@@ -120,6 +121,21 @@ func (c *chart) addTarget(value float64, text string) {
 		}
 	}
 	c.Targets = append(c.Targets, label{c.y(value), text})
+}
+
+// markChanges draws the changes that fall into the chart's period. c may be nil.
+func (c *chart) markChanges(changes []*pb.RecentChange) {
+	if c == nil {
+		return
+	}
+
+	// The last step may end before the latest change, which then stands at the right edge.
+	for _, change := range changes {
+		if t := change.GetTime().AsTime(); !t.Before(c.from) {
+			text := "At " + t.Format(time.TimeOnly) + ", " + change.GetText() + "."
+			c.Changes = append(c.Changes, label{c.x(t), text})
+		}
+	}
 }
 
 // column fills the values from low to high between two times, and leaves a gap to the next.

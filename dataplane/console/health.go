@@ -31,6 +31,7 @@ type problemRow struct {
 	Tone            tone
 	Severity        string
 	Summary, Detail string
+	Changes         []string
 	Advice          string
 	URL             string // the page that shows more
 	Subjects        []link
@@ -92,7 +93,7 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 		r := problemRow{
 			Tone: severityTone(x), Severity: enum(x.GetSeverity(), "SEVERITY_"),
 			Summary: x.GetSummary(), Detail: v.message(errorLine(x.GetDetail())),
-			Advice: x.GetAdvice(), URL: problemURL(v.Caller, tenant, x),
+			Changes: x.GetChanges(), Advice: x.GetAdvice(), URL: problemURL(v.Caller, tenant, x),
 		}
 		if x.GetSeverity() == problem.Note {
 			r.Severity = "note"

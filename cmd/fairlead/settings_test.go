@@ -170,7 +170,8 @@ func TestSettingsHaveOneSyntax(t *testing.T) {
 			maps.Copy(updated, want)
 
 			for spelling := range strings.SplitSeq(row[1], "|") {
-				if cases++; !testenv.Full() && !testenv.Named() && cases%sampleEvery != 0 {
+				cases++
+				if !testenv.Full() && !testenv.Named() && cases%sampleEvery != 0 {
 					continue
 				}
 				for _, noun := range nouns {

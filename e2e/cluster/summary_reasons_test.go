@@ -63,7 +63,8 @@ var reasonsExempt = map[string]string{
 	"it is one job's turn, and never the cause of a delay": `own_queue turn class_slots held_back kept
 		reservation`,
 	"it lasts seconds, and an unavailable cell is reported as such": `failover`,
-	"no SLO covers the job": `sidelined not_before backoff after sequence receiver running ended`,
+	"no SLO covers the job": `sidelined not_before backoff snoozed wake_up after sequence receiver
+		running ended`,
 }
 
 func TestEveryReasonHasAnIncident(t *testing.T) {

@@ -52,7 +52,7 @@ func TestStarvedTenantBreachesItsSLO(t *testing.T) {
 			t.Errorf("the tenant sees %v", own)
 		}
 		for p, want := range map[cell.Permission]int{
-			cell.PermissionRead: 0, cell.PermissionOperate: 5,
+			cell.PermissionRead: 0, cell.PermissionOperate: 4,
 		} {
 			who := as(t.Context(), cell.Caller{
 				Tenant: "acme", Named: true, Permissions: []cell.Permission{p},

@@ -696,11 +696,12 @@ func TestAGrandchildCannotFollowAJobThatWaitsForTheParent(t *testing.T) {
 	})
 }
 
-func TestALaterAttemptMayRepeatAChildWithAnotherPayload(t *testing.T) {
+// If the second child counted as a duplicate, the parent would succeed without it.
+func TestNoAttemptCanGiveTwoChildrenOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		l := w.startParent(&pb.JobSpec{})
-		first := w.submitChildren(l, "pages", 1)[0]
+		w.submitChildren(l, "pages", 1)
 		again := &pb.JobSpec{
 			Operation: "child", BatchId: childrenOf(l, "pages"), Payload: jsonPayload("2"),
 			IdempotencyKey: childrenOf(l, "pages") + "/0",
@@ -711,7 +712,9 @@ func TestALaterAttemptMayRepeatAChildWithAnotherPayload(t *testing.T) {
 
 		w.reportOne(released(l, &pb.Release{Delay: durationpb.New(time.Second)}))
 		w.resume()
-		w.wantDuplicate(w.acme, again, first)
+		if _, err := w.offer(w.acme, again); connect.CodeOf(err) != connect.CodeAlreadyExists {
+			t.Errorf("the children of two attempts share a key: %v", err)
+		}
 	})
 }
 

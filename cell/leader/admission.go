@@ -29,9 +29,6 @@ func (ad *admission) checkSubmission(
 	s *Submit, lane *laneState, f *engine.SubmitFact, more growth, extra engine.Extra,
 ) (engine.Result, bool) {
 	r, done := ad.core.state.Precheck(f, extra)
-	if child := ad.earlierChild(f, r); child != nil {
-		return engine.Result{JobID: child.ID, State: child.State, Duplicate: true}, true
-	}
 	if r.Duplicate {
 		if err := ad.checkDuplicate(lane.lane, f, r.JobID); err != nil {
 			return engine.Result{JobID: r.JobID, Err: err}, true

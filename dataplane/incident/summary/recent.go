@@ -110,9 +110,15 @@ func concerns(c *pb.RecentChange, p *pb.Problem) bool {
 func settingsOf(p *pb.Problem) []string {
 	switch reason := p.GetObstacle().GetReason(); {
 	case p.Kind == problem.Rejections, p.Name == problem.MostRejected:
-		return []string{"backlog_", "submit_rate", "quotas"}
+		return []string{
+			"backlog_", "submit_", "quotas", "keys_max", "payload_bytes_max", "operations_max",
+			"calls_in_flight_max", "overflow", "observe",
+		}
 	case reason == problem.SlotsReason:
-		return []string{"weight", "reservation."}
+		return []string{
+			"weight", problem.OrganizationSetting + "weight",
+			"reservation.", problem.OrganizationSetting + "reservation.",
+		}
 	default:
 		return map[cause.Reason][]string{
 			cause.RunningCap: {"running_max"}, cause.StartRate: {"starts"}, cause.ComputeLimit: {"limit"},

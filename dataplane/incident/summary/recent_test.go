@@ -29,6 +29,8 @@ func TestAChangeStandsBesideTheConditionsThatNameItsSubject(t *testing.T) {
 		{"running_cap", "", problem.SettingChange, "other", "running_max", false},
 		{"running_cap", "", problem.SettingChange, "in-a", "weight", false},
 		{"slots", "", problem.SettingChange, "in-a", "reservation.batch", true},
+		{"slots", "", problem.SettingChange, "", "organization.weight", true},
+		{"slots", "", problem.SettingChange, "", "organization.limit", false},
 		{"paused", "", problem.PauseChange, "in-a", "", true},
 		{"paused", "", problem.PauseChange, "other", "", false},
 		{"operation_paused", "mail", problem.PauseChange, "", "mail", true},
@@ -42,6 +44,15 @@ func TestAChangeStandsBesideTheConditionsThatNameItsSubject(t *testing.T) {
 		got := changesBeside(sharingCell("a").late(problem.Note, c.reason, c.awaited), change)
 		if (len(got) > 0) != c.want {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestALimitOnSubmissionsStandsBesideRejections(t *testing.T) {
+	rejections := &pb.Problem{Kind: problem.Rejections}
+	for name, want := range map[string]bool{"keys_max": true, "submit_burst": true, "weight": false} {
+		if concerns(&pb.RecentChange{Kind: problem.SettingChange, Name: name}, rejections) != want {
+			t.Errorf("%s: want %v", name, want)
 		}
 	}
 }

@@ -58,13 +58,13 @@ func (c client) wakeSoon(id string) {
 		}
 	}
 
-	moment := time.Duration(id[len(id)-1] % 4)
+	moment := id[len(id)-1] % 4
 	if moment == 0 {
 		wake()
 		return
 	}
 	c.tasks.Go(func() {
-		if pause(c.alive, (moment-1)*3*time.Second) {
+		if pause(c.alive, time.Duration(moment-1)*3*time.Second) {
 			wake()
 		}
 	})

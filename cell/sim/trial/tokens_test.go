@@ -29,9 +29,11 @@ func TestTrialOfTokens(t *testing.T) {
 
 		var jobs uint64
 		for i, step := range story {
-			e := flight.Event{Kind: flight.End, Job: jobs, Amount: 40}
-			e.At = cell.Instant(time.Duration(i+1) * time.Second)
-			e.Lane = cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
+			e := flight.Event{
+				Kind: flight.End, Job: jobs, Amount: 40,
+				At:   cell.Instant(time.Duration(i+1) * time.Second),
+				Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch},
+			}
 			switch step {
 			case '?':
 				x.Gap("a")

@@ -76,7 +76,7 @@ func TestRun(t *testing.T) {
 				got += " " + string(out.Result.Body())
 			case worker.VerdictFailure:
 				got += fmt.Sprintf(" %s %v", out.Error, out.Fatal)
-			case worker.VerdictRelease:
+			case worker.VerdictRelease, worker.VerdictWait:
 			}
 			if !strings.HasPrefix(got, tt.want) || len(seen) != 1 {
 				t.Errorf("got %s, middleware saw %v; want %s", got, seen, tt.want)

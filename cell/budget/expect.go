@@ -8,7 +8,7 @@ func JobMeanName(op cell.Operation, r cell.Resource) cell.Operation {
 	return MeanName(op, r) + "/job"
 }
 
-// Expectation is what is known about a job's usage of a resource before it runs, in whole units.
+// Expectation describes a job's expected usage of a resource, in whole units.
 type Expectation struct {
 	// Declared is the amount that its submitter gave, or 0.
 	Declared int64

@@ -89,7 +89,7 @@ type SubmitFact struct {
 	// Epoch is the lane's epoch as the caller knows it, or 0 if not given. The same holds for Epoch
 	// in the facts below.
 	Epoch cell.Epoch
-	// Estimate is what the entry's UsageFact charges the quotas of resources for the job, or nil.
+	// Estimate is the job's charge to resource quotas in the entry's UsageFact, or nil.
 	Estimate *cell.Resources
 }
 

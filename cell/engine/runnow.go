@@ -33,7 +33,7 @@ func (s *State) applyRunNow(f *RunNowFact) Result {
 		return r
 	}
 
-	// Whoever starts a job ahead of its time does not answer a question that it has yet to ask.
+	// Starting a delayed job early is not a wake-up if the job has never run.
 	sleeping := j.Sleeping(s.time)
 	if f.Wakes && !j.State.Ended() && (!sleeping || j.Attempt > 0) {
 		r.Early = !s.wake(j) && !sleeping

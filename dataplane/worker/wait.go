@@ -107,7 +107,7 @@ func (t *Task) Wait(name string, options ...WaitOption) (Waited, error) {
 	return Waited{}, t.waits.endRun(waitError(wait))
 }
 
-// waitKind is what a wait is for, as an error message names it.
+// waitKind names the type of a wait in error messages.
 type waitKind string
 
 const (
